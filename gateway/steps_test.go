@@ -37,16 +37,14 @@ func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 	defer g.Stop(context.Background())
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = g.Serve(l) }()
-	ctx, s := testContext(t), &server{addr: l.Addr().String()}
-	c := s.client(t)
-	for first := 0; first < keys; first += 100 {
-		var puts []clientv3.Op
-		for i := range 100 {
-			puts = append(puts, clientv3.OpPut(fmt.Sprint(first+i), ""))
-		}
-		must.Get(c.Txn(ctx).Then(puts...).Commit())(t)
+	// The keys bypass the gateway, whose timeouts a busy machine could exceed.
+	for i := range keys {
+		put := &pb.PutRequest{Key: fmt.Append(nil, i)}
+		must.Get(node.Propose(t.Context(), mvcc.NewRecord(put)))(t)
 	}
-	must.Get(c.Compact(ctx, 2, clientv3.WithCompactPhysical()))(t)
+	must.Get(node.Propose(t.Context(), mvcc.NewRecord(&pb.CompactionRequest{Revision: keys})))(t)
+	ctx, s := t.Context(), &server{addr: l.Addr().String()}
+	c := s.client(t)
 
 	node.reads.Store(0)
 	all := must.Get(c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/internal/dev/need"
 	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
@@ -238,6 +239,7 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 
 // TestUnfinishedHandshakes checks that one host cannot keep the members from connecting.
 func TestUnfinishedHandshakes(t *testing.T) {
+	need.OpenFiles(t, 2000)
 	t.Parallel()
 	root := certstest.Authority(t, "root")
 	server := newTestTLS(t, certstest.Member(t, root, "zk1"), root)

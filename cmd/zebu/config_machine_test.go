@@ -70,7 +70,7 @@ func TestCheckBeforeStart(t *testing.T) {
 			code:  exit.Invalid,
 		},
 		{name: "no JAAS file", flag: "-Djava.security.auth.login.config=DIR/jaas.conf", want: "cannot be read: no such file", code: exit.Invalid},
-		{name: "certificate", cfg: "etcd.clientPort=PORT\netcd.certFile=DIR/c\netcd.keyFile=DIR/k\n", want: "etcd.certFile=DIR/c: expected a PEM file", code: exit.Invalid},
+		{name: "certificate", cfg: "etcd.clientPort=PORT\netcd.certFile=/missing/c\netcd.keyFile=/missing/k\n", want: "etcd.certFile=/missing/c: expected a PEM file", code: exit.Invalid},
 		{name: "tokens", cfg: "etcd.clientPort=PORT\netcd.authToken=paper\n", want: "etcd.authToken=paper: ", code: exit.Invalid},
 		{name: "no myid", cfg: member + "tickTime=x\n", want: "myid: missing", code: exit.Invalid},
 		{name: "dynamic file", files: map[string]string{"data/myid": "1", "dynamic": "server.1=a:b:c\n"}, cfg: "dynamicConfigFile=DIR/dynamic\n", want: "dynamic:1: server.1=a:b:c: quorum port", code: exit.Invalid},

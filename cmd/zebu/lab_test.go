@@ -94,7 +94,8 @@ func TestLabCutsLargeReport(t *testing.T) {
 	require.NoError(t, os.WriteFile(mine, []byte("duration 500ms\nwriters 48 closed\n"), 0o600))
 	out, err := runLab(t, "run", mine, "--seeds", "1", "--protocols", "zab", "--report", page)
 	require.NoError(t, err, out)
-	assert.Regexp(t, "^zebu: mine, zab: the diagram is cut.*skip FROM UNTIL", out)
+	// A slow run prints its progress first.
+	assert.Regexp(t, "(?m)^zebu: mine, zab: the diagram is cut.*skip FROM UNTIL", out)
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	assert.True(t, bytes.Contains(text, []byte("the diagram is cut")))

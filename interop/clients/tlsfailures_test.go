@@ -133,6 +133,7 @@ func (s *metricsServer) awaitHandshakes(t *testing.T, n int) {
 func TestUnfinishedHandshakes(t *testing.T) {
 	t.Parallel()
 	const n = 1000
+	need.OpenFiles(t, n)
 	s := startMetricsServer(t, "nio.sessionlessCnxnTimeout=600000")
 	d := steps{t, goDriver().start(t)}
 	defer d.Close()

@@ -24,3 +24,12 @@ func Unix(tb testing.TB, what string) {
 		tb.Skipf("needs %s, which Windows lacks", what)
 	}
 }
+
+// OpenFiles skips a test that has n files or sockets open at once, unless the limit allows that.
+func OpenFiles(tb testing.TB, n int) {
+	tb.Helper()
+	const others = 200 // of the process, and of tests that run in parallel
+	if limit := openFileLimit(); limit < uint64(n+others) {
+		tb.Skipf("needs %d open files, but the limit is %d", n+others, limit)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/need"
 	"zebu/proto"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/zktest"
@@ -13,6 +14,7 @@ import (
 // TestEventForManyClients triggers more watches than the loop flushes itself. Idle clients must get
 // the event, and the others must get it before the next reply. That includes the writer.
 func TestEventForManyClients(t *testing.T) {
+	need.OpenFiles(t, 2*clients.ManyOutputs)
 	cfg := zktest.Config(t)
 	cfg.Limits.MaxClientCnxns = 0
 	s, _ := startServer(t, cfg)
