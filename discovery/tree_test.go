@@ -31,7 +31,10 @@ type testTree struct {
 
 var (
 	openACL    = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
-	privateACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}}}
+	privateACL = []proto.ACL{
+		{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}},
+		{Perms: proto.PermAll &^ proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}},
+	}
 )
 
 func newTestTree(t testing.TB) *testTree {

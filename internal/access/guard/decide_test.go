@@ -39,6 +39,7 @@ var changes = map[string]func(*Facts){
 	"no-permission":   func(f *Facts) { f.AuthLevel = NoPermission },
 	"named-ip":        func(f *Facts) { f.AuthLevel = NamedAddress },
 	"super":           func(f *Facts) { f.AuthLevel = NamedSecret },
+	"viewer":          func(f *Facts) { f.IsViewer = true },
 	"foreign-host":    func(f *Facts) { f.Host = "page.example:8080" },
 	"any-name":        func(f *Facts) { f.Names = []string{"*"} },
 	"at-localhost":    func(f *Facts) { f.Remote, f.Local = ip("::1"), ip("::1") },

@@ -2,7 +2,12 @@ package guard
 
 import (
 	"context"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"zebu/conf"
 )
 
 func TestPasswordIsCheckedOnlyForVisitorsOfTheEtcdAPI(t *testing.T) {
@@ -20,5 +25,53 @@ func TestPasswordIsCheckedOnlyForVisitorsOfTheEtcdAPI(t *testing.T) {
 			t.Errorf("certificate needed: %v; checked: %v; keys: %v; "+
 				"want keys if it is needed, and else a check", needsCertificate, checked, view.Keys)
 		}
+	}
+}
+
+// guardWith returns a guard of openServer with some changes.
+func guardWith(names string) *Guard {
+	return &Guard{Inspect: func(_ context.Context, _ Need, _ *Visit, f *Facts) error {
+		*f = openServer()
+		for name := range strings.FieldsSeq(names) {
+			changes[name](f)
+		}
+		return nil
+	}}
+}
+
+// Another web site could otherwise try passwords of viewers through a user's browser.
+func TestViewerNeedsAHostNameOfTheServer(t *testing.T) {
+	assert.NoError(t, guardWith("deny viewer").View(t.Context(), &Visit{}).Znodes)
+	assert.Error(t, guardWith("deny viewer foreign-host").View(t.Context(), &Visit{}).Znodes)
+}
+
+func TestViewAtEtcdPortNeedsRoot(t *testing.T) {
+	for facts, seesKeys := range map[string]bool{"": true, "etcd-users": false, "etcd-root": true} {
+		view := guardWith(facts).ViewAtEtcdPort(t.Context(), &Visit{})
+		assert.Equal(t, seesKeys, view.Keys == nil, "%q", facts)
+	}
+}
+
+// A warning about an open AdminServer appears only if the guard would let the visitor in.
+func TestWarningsAgreeWithTheGuard(t *testing.T) {
+	c := &conf.Admin{Enabled: true, Snapshot: true}
+	for facts, want := range map[string]bool{"tls-only": true, "tls-only etcd-mtls": false} {
+		assert.Equal(t, want, guardWith(facts).IsOpen(c, thisMachine), "%q", facts)
+	}
+	for facts, want := range map[string]bool{
+		"at-localhost shut-out":          true,
+		"at-localhost shut-out tls-only": false,
+	} {
+		assert.Equal(t, want, guardWith(facts).IsOpenLocally(c, localhost), "%q", facts)
+	}
+}
+
+// etcd's root gives admin actions only where it could use the etcd API.
+func TestAdminActionsOfEtcdsRoot(t *testing.T) {
+	for facts, allowed := range map[string]bool{
+		"zebu-etcd etcd-root":           true,
+		"zebu-etcd etcd-root etcd-mtls": false,
+	} {
+		assert.Equal(t, allowed, guardWith(facts).Admit(t.Context(), Orders, &Visit{}) == nil, "%q", facts)
 	}
 }

@@ -45,7 +45,10 @@ func TestLiveLoadsOnlyTheSubtree(t *testing.T) {
 
 func TestLiveHidesWhatACLsMayHaveProtected(t *testing.T) {
 	visitor := timetravel.Live{OnlyAs: []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}}
-	private := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "a:b"}}}
+	private := []proto.ACL{
+		{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "a:b"}},
+		{Perms: proto.PermAll &^ proto.PermRead, ID: visitor.OnlyAs[0]},
+	}
 	d := timetraveltest.New(t)
 	d.Txn(1, 1, proto.OpCreate, &proto.CreateTxn{Path: "/a", ACL: private})
 	d.Snapshot()

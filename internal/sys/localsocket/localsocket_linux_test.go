@@ -1,6 +1,7 @@
 package localsocket
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -19,11 +21,17 @@ import (
 
 const nameVariable = "ZEBU_TEST_SOCKET"
 
-// TestMain lets a child process print what it gets at a socket, without the checks of Dial.
+// TestMain lets a child process print what it gets at a socket. It has the checks of Dial only with
+// the argument "dial".
 func TestMain(m *testing.M) {
 	name := os.Getenv(nameVariable)
 	if name == "" {
 		os.Exit(m.Run())
+	}
+	if slices.Contains(os.Args, "dial") {
+		_, err := Dial(context.Background(), name, 0)
+		fmt.Print(err)
+		return
 	}
 	c, err := net.Dial("unix", name)
 	if err != nil {
@@ -91,4 +99,18 @@ func TestListenerChecksTheCaller(t *testing.T) {
 			assert.Equal(t, c.want, got.String())
 		})
 	}
+}
+
+// The server only closes the connection of another user, so Dial must say why.
+func TestDialExplainsWhoMayCall(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "dial")
+	cmd.Env = append(os.Environ(), nameVariable+"="+serve(t))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 4321}}
+	var got strings.Builder
+	cmd.Stdout = &got
+	if err := cmd.Start(); err != nil {
+		t.Skipf("it needs root: %v", err)
+	}
+	require.NoError(t, cmd.Wait())
+	assert.Contains(t, got.String(), "only root and the server's user")
 }

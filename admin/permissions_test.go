@@ -1,0 +1,144 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"net/netip"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
+	"zebu/internal/data/backup"
+	"zebu/internal/incident"
+	"zebu/internal/security/certs/certstest"
+	"zebu/internal/traffic"
+	"zebu/proto"
+	"zebu/status"
+)
+
+var eachPermission = []int32{
+	proto.PermRead, proto.PermWrite, proto.PermCreate, proto.PermDelete, proto.PermAdmin,
+}
+
+// inspect returns the facts about a visitor from another host.
+func (g *guarded) inspect(need guard.Need, scheme, data string) guard.Facts {
+	remote := netip.MustParseAddr(otherHost)
+	f := guard.Facts{Remote: remote, Local: netip.MustParseAddr("192.0.2.1")}
+	v := &guard.Visit{Scheme: scheme, Data: data, Remote: remote}
+	require.NoError(g.t, g.guard.Inspect(g.t.Context(), need, v, &f))
+	return f
+}
+
+// An administrator needs all five permissions on /, by whichever way the server is asked.
+func TestFourPermissionsAreNotEnough(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Auth.Schemes = append(c.Auth.Schemes, "x509") })
+	// A source that is no server has a guard of its own.
+	type otherSource struct {
+		status.Source
+		status.SubjectAuthorizer
+	}
+	source := g.server.Report().Source
+	report := &status.Report{Source: otherSource{source, g.server}}
+	cert := certstest.Client(t, certstest.Authority(t, "clients"), "app")
+	withCert := &guard.Visit{Scheme: "x509", TLS: &tls.ConnectionState{PeerCertificates: cert.Chain()}}
+	subject, _ := withCert.Subject()
+	for _, missing := range append(eachPermission, 0) {
+		granted := proto.PermAll &^ missing
+		g.setACL("/", proto.ACL{Perms: granted, ID: ownerAll.ID}, grant(granted, "x509", subject))
+		want, wantErr := guard.NoPermission, error(proto.ErrNoAuth)
+		if missing == 0 {
+			want, wantErr = guard.NamedSecret, nil
+		}
+		what := []any{"permissions %05b", granted}
+		assert.Equal(t, want, g.inspect(guard.Settings, "digest", "test:test").AuthLevel, what...)
+		assert.Equal(t, want, authLevelAt(report, &guard.Visit{Scheme: "digest", Data: "test:test"}), what...)
+		assert.Equal(t, want, authLevelAt(report, withCert), what...)
+		//nolint:staticcheck // programs may still call it
+		_, err := g.server.Authorize("digest", []byte("test:test"), netip.Addr{}, "")
+		assert.Equal(t, wantErr, err, what...)
+	}
+}
+
+// A password that gives one permission more than anyone has is a credential.
+func TestOneNamedPermissionIsNotAnonymous(t *testing.T) {
+	g := startGuarded(t, nil)
+	for _, named := range eachPermission {
+		g.setACL("/", grant(proto.PermAll&^named, "world", "anyone"), proto.ACL{Perms: named, ID: ownerAll.ID})
+		assert.Equal(t, guard.NamedSecret, g.inspect(guard.Settings, "digest", "test:test").AuthLevel,
+			"permission %05b", named)
+	}
+}
+
+// An anonymous visitor sees the members, or moves the leader, only if a client could.
+func TestPermissionsOnTheConfiguration(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Quorum.Reconfig = true })
+	for _, missing := range eachPermission {
+		g.setACL("/zookeeper/config", grant(proto.PermAll&^missing, "world", "anyone"))
+		assert.Equal(t, missing != proto.PermRead, g.server.RosterIsPublic(), "without %05b", missing)
+		assert.Equal(t, missing != proto.PermWrite, g.inspect(guard.Leadership, "ip", "").MayReconfigure,
+			"without %05b", missing)
+	}
+}
+
+func TestReportsRefuseForeignHosts(t *testing.T) {
+	g := startGuarded(t, nil)
+	for _, path := range []string{roster.Path, traffic.Path, incident.Path} {
+		assert.Equal(t, http.StatusOK, g.ask(visitor{}, "GET "+path, nil).Code, path)
+		assert.Equal(t, http.StatusForbidden, g.ask(visitor{host: "page.example"}, "GET "+path, nil).Code, path)
+	}
+}
+
+// A visitor can lose the permission after any check. Nothing that is written later may reach it.
+func TestDownloadEndsWithThePermission(t *testing.T) {
+	const secret = "written-afterwards"
+	for _, download := range []string{
+		guardedRoutes["snapshot"], guardedRoutes["backup"], "GET /zebu/backup/log",
+	} {
+		for passed := 1; ; passed++ {
+			g := startGuarded(t, nil)
+			position := g.ask(visitor{}, guardedRoutes["position"], nil).Body.String()
+			route := download + "?token=" + regexp.MustCompile(`"token":"(.*?)"`).FindStringSubmatch(position)[1]
+			inspect, checks := g.guard.Inspect, 0
+			g.guard.Inspect = func(ctx context.Context, n guard.Need, v *guard.Visit, f *guard.Facts) error {
+				err := inspect(ctx, n, v, f)
+				checks++
+				if checks == passed {
+					g.setACL("/", ownerAll)
+					g.setACL("/"+secret, anyoneAll)
+				}
+				return err
+			}
+			w := g.ask(visitor{}, route, nil)
+			require.NotContains(t, w.Body.String(), secret, "%s, after %d checks", route, passed)
+			if checks == passed {
+				require.Equal(t, http.StatusOK, w.Code, "%s: %s", route, w.Body)
+				require.Contains(t, g.ask(visitor{auth: asOwner}, route, nil).Body.String(), secret, route)
+				break
+			}
+		}
+	}
+}
+
+// Otherwise anyone could keep the backups from running.
+func TestRefusedBackupDoesNotUseUpTheRateLimit(t *testing.T) {
+	g := startGuarded(t, nil)
+	g.handler = Handler(Options{Report: g.server.Report(), Guard: g.guard, RateInterval: 1000 * time.Hour})
+	g.setACL("/", ownerAll)
+	assert.Equal(t, http.StatusForbidden, g.ask(visitor{}, guardedRoutes["backup"], nil).Code)
+	assert.Equal(t, http.StatusOK, g.ask(visitor{auth: asOwner}, guardedRoutes["backup"], nil).Code)
+}
+
+func TestPositionNeedsThePermissionOfABackup(t *testing.T) {
+	g := startGuarded(t, nil)
+	refused := &backup.Request{Authorize: func() error { return backup.ErrDenied }}
+	err := g.server.SendPosition(t.Context(), refused, backup.NewWriter(io.Discard))
+	assert.ErrorIs(t, err, backup.ErrDenied)
+}

@@ -1,0 +1,49 @@
+package gateway_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/mvcc"
+	"zebu/status"
+)
+
+// divergedNode serves no keys, but still knows its users.
+type divergedNode struct{ *gatewaytest.Node }
+
+func (divergedNode) Read(func(*mvcc.Store)) {}
+
+func (n divergedNode) ReadUsers(f func(*mvcc.Store)) bool {
+	n.Node.Read(f)
+	return true
+}
+
+func (n divergedNode) Status() status.Etcd {
+	s := n.Node.Status()
+	s.KeysDiffer = true
+	return s
+}
+
+func TestDivergedMemberStillChecksPermissions(t *testing.T) {
+	node := divergedNode{newNode(t, gatewaytest.Options{})}
+	s := startInside(t, node, gateway.Options{Authenticator: prefixAuth{}})
+	ctx, cluster := testContext(t), pb.NewClusterClient(s.dial(t))
+	_, err := cluster.MemberList(ctx, &pb.MemberListRequest{})
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCUserEmpty)
+	_, err = cluster.MemberList(metadata.AppendToOutgoingContext(ctx, "token", "u"), &pb.MemberListRequest{})
+	assert.NoError(t, err)
+}
+
+// A caller without permission must not make the leader work.
+func TestTimeToLiveIsRefusedLocally(t *testing.T) {
+	s := start(t, gatewaytest.Options{}, gateway.Options{Authenticator: prefixAuth{}})
+	_, err := pb.NewLeaseClient(s.dial(t)).LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: 1})
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCUserEmpty)
+	assert.Zero(t, s.node.ReadPoints())
+}
