@@ -191,6 +191,9 @@ func (c *Config) load() error {
 	return nil
 }
 
+// syncFile is a variable so that a test can make it fail.
+var syncFile = (*os.File).Sync
+
 // save replaces the file atomically: after a crash, it has either the old or the new settings.
 func (c *Config) save(settings map[string]string) error {
 	if c.o.File == "" {
@@ -207,7 +210,7 @@ func (c *Config) save(settings map[string]string) error {
 	defer os.Remove(f.Name()) // does nothing after the rename
 	_, err = f.Write(append(b, '\n'))
 	if err == nil {
-		err = f.Sync()
+		err = syncFile(f)
 	}
 	if closeErr := f.Close(); err == nil {
 		err = closeErr

@@ -88,3 +88,14 @@ func TestConfigEachStep(t *testing.T) {
 		k.Close()
 	})
 }
+
+// Settings that may not have reached the disk must not replace the saved ones.
+func TestConfigKeepsItsFileIfFsyncFails(t *testing.T) {
+	c := &Config{o: ConfigOptions{File: filepath.Join(t.TempDir(), "settings.json")}}
+	require.NoError(t, c.save(map[string]string{"pool": "old"}))
+	original := syncFile
+	t.Cleanup(func() { syncFile = original })
+	syncFile = func(*os.File) error { return assert.AnError }
+	require.ErrorIs(t, c.save(map[string]string{"pool": "new"}), assert.AnError)
+	assert.Contains(t, string(must.Get(os.ReadFile(c.o.File))(t)), "old")
+}
