@@ -1,0 +1,44 @@
+package vfs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// MkdirAllDurably is [os.MkdirAll] with the checks of fsys, which is [OS] or [Guarded]. The
+// directories that it creates survive a power failure.
+func MkdirAllDurably(fsys FS, name string, perm fs.FileMode) error {
+	var missing []string
+	for dir := filepath.Clean(name); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		missing = append(missing, dir)
+	}
+	mkdirAll := os.MkdirAll
+	if fsys == Guarded {
+		mkdirAll = MkdirAll
+	}
+	if err := mkdirAll(name, perm); err != nil {
+		return err
+	}
+	for _, dir := range missing {
+		if err := SyncParent(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SyncParent makes the name of a directory durable, unless its parent may not be listed, or is
+// read-only, as that of a mount point can be.
+func SyncParent(dir string) error {
+	err := OS.SyncDir(filepath.Join(dir, ".."))
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		return nil
+	}
+	return err
+}
