@@ -102,7 +102,7 @@ func readDir(path string) (*Dir, error) {
 
 // lockDir creates a directory for backups if necessary, and locks it.
 func lockDir(path string) (io.Closer, error) {
-	if err := vfs.MkdirAll(path, dirMode); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.Guarded, path, dirMode); err != nil {
 		return nil, err
 	}
 	name := filepath.Join(path, lockName)
@@ -110,7 +110,9 @@ func lockDir(path string) (io.Closer, error) {
 		if _, err := readDir(path); err != nil { // leave no file in a wrong directory
 			return nil, err
 		}
-		_ = vfs.OS.SyncDir(filepath.Join(path, "..")) // the parent need not be readable
+		if err := vfs.SyncParent(path); err != nil { // the operator may have just created it
+			return nil, err
+		}
 		if err := createEmptyFile(name); err != nil {
 			return nil, err
 		}

@@ -49,7 +49,7 @@ func (j journal) read(name string) (map[string]string, error) {
 
 // add appends lines durably.
 func (j journal) add(name string, lines ...string) error {
-	if err := vfs.MkdirAll(string(j), 0o700); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.Guarded, string(j), 0o700); err != nil {
 		return err
 	}
 	f, err := vfs.OpenFile(j.file(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
