@@ -109,7 +109,7 @@ func FoundEtcdCluster(cfg *conf.Config, log *zap.Logger) error {
 }
 
 func importMember(cfg *conf.Config, from etcdSource, log *zap.Logger) (OfflineEtcd, error) {
-	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.OS, cfg.DataDir, 0o700); err != nil {
 		return OfflineEtcd{}, err
 	}
 	lock, err := vfs.OS.Lock(filepath.Join(cfg.DataDir, ".import.lock"))
@@ -192,7 +192,7 @@ func importSource(
 		return made, err
 	}
 	_, statErr := os.Stat(dir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.OS, dir, 0o700); err != nil {
 		return made, err
 	}
 	// The directory gets its final name last, so that an incomplete one is never used.
@@ -322,10 +322,5 @@ func writeID(cfg *conf.Config, dir string) error {
 	if _, err := os.Lstat(path); err == nil || !cfg.Distributed() {
 		return nil
 	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(f, "%d\n", cfg.Quorum.ServerID)
-	return errors.Join(err, f.Sync(), f.Close())
+	return vfs.ReplaceFile(vfs.OS, path, fmt.Appendf(nil, "%d\n", cfg.Quorum.ServerID))
 }

@@ -29,7 +29,7 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	if err := vfs.CheckDir(VersionDir(cfg.DataLogDir)); err != nil {
 		return err
 	}
-	if err := vfs.MkdirAll(cfg.DataDir, 0o750); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.Guarded, cfg.DataDir, 0o750); err != nil {
 		return err
 	}
 	// The directory gets its final name last, so that an incomplete one is never used.
