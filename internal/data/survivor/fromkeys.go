@@ -2,6 +2,7 @@ package survivor
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,11 +43,41 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 	if dryRun {
 		return nil
 	}
-	err := keysIn(dataDir).Adopt(func(to string) error { return copyAll(ctx, from, to) })
-	if err != nil {
-		return errors.Join(err, vfs.RemoveAll(dataDir))
+	return adoptKeys(ctx, from, dataDir)
+}
+
+// adoptKeys gives the directory its name last, so that an incomplete one is never used.
+func adoptKeys(ctx context.Context, from, dataDir string) error {
+	parent, name := filepath.Split(dataDir)
+	if err := vfs.MkdirAllDurably(vfs.Guarded, parent, dirMode); err != nil {
+		return err
 	}
-	return nil
+	tmp := filepath.Join(parent, "."+name+"."+rand.Text())
+	err := keysIn(tmp).Adopt(func(to string) error { return copyAll(ctx, from, to) })
+	if err == nil {
+		err = filepath.WalkDir(tmp, syncEntry)
+	}
+	if err == nil {
+		err = vfs.Guarded.Rename(tmp, dataDir)
+	}
+	if err != nil {
+		return errors.Join(err, vfs.RemoveAll(tmp))
+	}
+	return vfs.SyncParent(dataDir)
+}
+
+func syncEntry(path string, entry fs.DirEntry, err error) error {
+	if err != nil {
+		return err
+	}
+	if entry.IsDir() {
+		return vfs.OS.SyncDir(path)
+	}
+	f, err := vfs.Guarded.OpenWrite(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 func keysIn(dataDir string) *persist.Keys {
