@@ -178,7 +178,7 @@ func (m *Member) peerAddrs(urls types.URLs, alone bool) ([]quorum.PeerAddr, erro
 
 // store writes the files that describe the cluster.
 func (m *Member) store(c *cluster) error {
-	if err := os.MkdirAll(m.path(""), 0o700); err != nil {
+	if err := vfs.MkdirAllDurably(vfs.OS, m.path(""), 0o700); err != nil {
 		return err
 	}
 	m.state.ClusterID = c.id
