@@ -58,6 +58,8 @@ type simulated struct {
 	lockErr  error
 	isLocked bool
 
+	syncs bool // sync -f is run, which takes long on a busy machine unless it is intercepted
+
 	version  string // ZooKeeper's
 	hidesIDs bool   // as members do that enforce authentication
 }
@@ -123,7 +125,11 @@ func (m *simulated) read(path string) string {
 func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
 	name := args[len(args)-1]
 	switch {
-	case args[0] == "journalctl", args[0] == "sync", args[1] == "reset-failed":
+	case args[0] == "journalctl", args[1] == "reset-failed":
+		return "", nil
+	case args[0] == "sync" && m.syncs:
+		return linux{}.run(ctx, args...)
+	case args[0] == "sync":
 		return "", nil
 	case args[1] == "show":
 		return m.show(name), nil

@@ -230,7 +230,10 @@ func (j *job) copyData(ctx context.Context, p *plan) error {
 	if err := j.checkUnused(p.Dirs); err != nil {
 		return fmt.Errorf("ZooKeeper was restarted during the copy: %w", err)
 	}
-	return vfs.Guarded.Rename(p.partialCopy(), p.Copy)
+	if err := vfs.Guarded.Rename(p.partialCopy(), p.Copy); err != nil {
+		return err
+	}
+	return vfs.OS.SyncDir(filepath.Dir(p.Copy))
 }
 
 // checkDataForZooKeeper returns an error if ZooKeeper must not start on the current data.
