@@ -3,6 +3,7 @@ package dump
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 
 	"zebu/internal/data/survivor"
 	"zebu/internal/sys/ui"
@@ -30,10 +31,15 @@ func PurgeKept(w ui.Results, opt storage.Options, dryRun bool) error {
 	return files.finish(err)
 }
 
-// recursiveFS removes directories with their contents.
+// recursiveFS durably removes directories with their contents.
 type recursiveFS struct{ vfs.FS }
 
-func (recursiveFS) Remove(name string) error { return vfs.RemoveAll(name) }
+func (r recursiveFS) Remove(name string) error {
+	if err := vfs.RemoveAll(name); err != nil {
+		return err
+	}
+	return r.SyncDir(filepath.Dir(name))
+}
 
 // finish prints the result of a purge that has ended with err.
 func (v *verboseFS) finish(err error) error {
