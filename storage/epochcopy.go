@@ -88,7 +88,10 @@ func (s *Store) compareEpochs() error {
 	s.epochs.renewed = current.err == nil && current.hasCopy && current.epoch > current.copied
 	if s.epochs.renewed {
 		// The mark is out of date too. Nothing would show that once the copies agree.
-		if err := errors.Join(s.log.mark.Remove(), s.opt.FS.SyncDir(s.logDir)); err != nil {
+		// A killed process may have removed its files without a sync.
+		err := errors.Join(s.log.mark.Remove(),
+			s.opt.FS.SyncDir(s.logDir), s.opt.FS.SyncDir(s.snapDir))
+		if err != nil {
 			return err
 		}
 	}
@@ -166,7 +169,7 @@ func (s *Store) forgetRestoredEpoch(name string) {
 // The copy of a file without an epoch goes first, because it would then seem to be up to date.
 func (s *Store) renewCopies(pairs ...*epochPair) error {
 	for _, p := range pairs {
-		if p.err == nil || len(p.copies) == 0 {
+		if p.err == nil {
 			continue
 		}
 		if err := errors.Join(s.removeAll(p.copies), s.opt.FS.SyncDir(s.snapDir)); err != nil {

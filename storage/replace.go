@@ -116,6 +116,10 @@ func (s *Store) finishReplace() error {
 		paths = slices.DeleteFunc(paths, func(path string) bool {
 			return !slices.Contains(old, filepath.Base(path))
 		})
+		// The process that wrote the snapshot may not have synced its name.
+		if err := s.syncDir(s.snapDir); err != nil {
+			return err
+		}
 		if err := s.renameReplaced(paths); err != nil {
 			return err
 		}

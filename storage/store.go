@@ -196,25 +196,31 @@ func (s *Store) prepareDir(dir string) error {
 	case err == nil && !st.IsDir():
 		return fmt.Errorf("%s is not a directory", dir)
 	case err == nil:
-		return nil
+		// If it is empty, the process that created it may not have synced its name.
+		names, err := s.opt.FS.ReadDir(dir)
+		if err != nil {
+			return fmt.Errorf("data directory: %w", err)
+		}
+		if len(names) > 0 {
+			return nil
+		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("data directory: %w", err)
 	case !s.opt.AutoCreateDir:
 		return fmt.Errorf("%s does not exist and datadir.autocreate is false: create it, or "+
 			"correct dataDir and dataLogDir", dir)
-	}
-	if err := s.opt.FS.MkdirAll(dir); err != nil {
-		return fmt.Errorf("create the data directory: %w", err)
+	default:
+		if err := s.opt.FS.MkdirAll(dir); err != nil {
+			return fmt.Errorf("create the data directory: %w", err)
+		}
 	}
 	// Sync the entry of version-2 and that of its parent directory.
 	parent := filepath.Dir(dir)
-	if err := s.opt.FS.SyncDir(parent); err != nil {
-		return fmt.Errorf("create the data directory: %w", err)
-	}
-	// A directory that may not be listed cannot be synced. Its owner has then made the parent.
-	err = s.opt.FS.SyncDir(filepath.Dir(parent))
-	if err != nil && !errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("create the data directory: %w", err)
+	for _, err := range []error{s.opt.FS.SyncDir(parent), s.opt.FS.SyncDir(filepath.Dir(parent))} {
+		// A directory that may not be listed cannot be synced. Its owner has then made the entry.
+		if err != nil && !errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("create the data directory: %w", err)
+		}
 	}
 	return nil
 }
