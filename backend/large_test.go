@@ -140,6 +140,7 @@ func TestObsoleteFilesCauseSync(t *testing.T) {
 	const limit = maxObsoleteBytes / largeSize
 	b, s := mustOpen(t, memoryDir(t), smallMemTable)
 	defer mustClose(t, b)
+	stopTasks(b) // they may fall behind
 	for i := range limit + 20 {
 		putLarge(t, b, s, "k", i)
 		compactAll(t, b, s)

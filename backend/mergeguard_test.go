@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -166,10 +167,11 @@ func TestDeletionsDuringFailedMerge(t *testing.T) {
 }
 
 // TestOpenAfterMergesHaveFailedForLong closes and opens a directory in which level 0 and all
-// memtables are full.
+// memtables are full. The power fails in between.
 func TestOpenAfterMergesHaveFailedForLong(t *testing.T) {
 	t.Parallel()
-	b, s, allow := storeBeforeMerge(t, 1)
+	b, s, _ := storeBeforeMerge(t, 1)
+	synced := readFiles(t, copyOpenDir(t, b.dir))
 	for len(b.db.Tables()) < b.db.Opts().NumLevelZeroTablesStall {
 		mustFlush(t, b)
 	}
@@ -178,7 +180,15 @@ func TestOpenAfterMergesHaveFailedForLong(t *testing.T) {
 		commitAll(t, b, s)
 	}
 	want := fingerprint(t, b)
-	allow()
+	b.mergeMu.Unlock()
 	mustClose(t, b)
-	requireOpensWith(t, copyOpenDir(t, b.dir), want)
+	left, dir := readFiles(t, copyOpenDir(t, b.dir)), memoryDir(t)
+	synced = withSyncedLogs(t, synced, left)
+	for name := range left {
+		if filepath.Ext(name) == ".mem" {
+			left[name] = synced[name]
+		}
+	}
+	left.write(t, dir)
+	requireOpensWith(t, dir, want)
 }

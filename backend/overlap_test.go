@@ -24,6 +24,13 @@ type overlapped struct {
 	duringSync func()
 }
 
+// stopTasks ends the goroutines of a Backend.
+func stopTasks(b *Backend) {
+	close(b.closing)
+	b.tasks.Wait()
+	b.closing = make(chan struct{})
+}
+
 // openOverlapped returns a synced Backend whose segments have some deleted values.
 func openOverlapped(t *testing.T) *overlapped {
 	t.Helper()
@@ -36,9 +43,7 @@ func openOverlapped(t *testing.T) *overlapped {
 		}
 	}), dir, nil, smallMemTable)
 	require.NoError(t, err)
-	close(b.closing)
-	b.tasks.Wait()
-	b.closing = make(chan struct{})
+	stopTasks(b)
 	t.Cleanup(func() { mustClose(t, b) })
 	o.Backend, o.store = mustStore(t, b)
 	setSegments(b, defaultMaxInline, overlapKeys/2*objectSize)
