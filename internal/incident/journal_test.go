@@ -113,6 +113,24 @@ func TestFileOutlastsDamage(t *testing.T) {
 	})
 }
 
+// After a shutdown, the events must show it even if the machine is switched off immediately.
+func TestEventsOutlastAPowerCutAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewCrashing(func(int) int { return 1 }) // loses all unsynced data
+		var want []string
+		for _, text := range []string{"creates the file", "is appended"} {
+			j := open(disk, "/")
+			j.Record(Event{Kind: Start, Text: text})
+			j.Close()
+			disk.Crash()
+			want = append(want, text)
+			j = open(disk, "/")
+			expectTexts(t, j.Latest(Query{}), want...)
+			j.Close()
+		}
+	})
+}
+
 func TestFileStaysSmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
