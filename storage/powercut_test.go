@@ -509,3 +509,16 @@ func upTo(z proto.Zxid) step {
 		return nil
 	}
 }
+
+// A power cut must not take the data away with any of the directories that startup has created.
+func TestNewParentDirectoriesAreDurable(t *testing.T) {
+	disk := &unorderedDisk{Crashing: vfs.NewCrashing(nil)}
+	opt := overlapOptions(disk.Crashing)
+	opt.FS, opt.DataDir, opt.LogDir = disk, filepath.FromSlash("/a/b/c/d"), filepath.FromSlash("/e/f/g")
+	s, err := Open(opt)
+	require.NoError(t, err)
+	defer s.Close()
+	for _, change := range disk.unsynced {
+		require.Equal(t, "version-2", filepath.Base(change.dir), "%v can be lost", change.before)
+	}
+}

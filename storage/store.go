@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -209,17 +210,31 @@ func (s *Store) prepareDir(dir string) error {
 	case !s.opt.AutoCreateDir:
 		return fmt.Errorf("%s does not exist and datadir.autocreate is false: create it, or "+
 			"correct dataDir and dataLogDir", dir)
-	default:
-		if err := s.opt.FS.MkdirAll(dir); err != nil {
-			return fmt.Errorf("create the data directory: %w", err)
-		}
 	}
-	// Sync the entry of version-2 and that of its parent directory.
-	parent := filepath.Dir(dir)
-	for _, err := range []error{s.opt.FS.SyncDir(parent), s.opt.FS.SyncDir(filepath.Dir(parent))} {
-		// A directory that may not be listed cannot be synced. Its owner has then made the entry.
-		if err != nil && !errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("create the data directory: %w", err)
+	if err := s.createDir(dir); err != nil {
+		return fmt.Errorf("create the data directory: %w", err)
+	}
+	return nil
+}
+
+// createDir creates dir unless it exists. It syncs the entries of dir, of its parent, and of all
+// further directories that it creates.
+func (s *Store) createDir(dir string) error {
+	parents := []string{filepath.Dir(dir)}
+	for isNew := true; isNew; {
+		last := parents[len(parents)-1]
+		parents = append(parents, filepath.Dir(last))
+		_, err := s.opt.FS.Stat(filepath.Dir(last))
+		isNew = errors.Is(err, fs.ErrNotExist) && last != filepath.Dir(last)
+	}
+	if err := s.opt.FS.MkdirAll(dir); err != nil {
+		return err
+	}
+	for _, parent := range parents {
+		// If a directory may not be listed or changed, its owner has made the entry.
+		err := s.opt.FS.SyncDir(parent)
+		if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
+			return err
 		}
 	}
 	return nil
