@@ -13,7 +13,7 @@ import (
 // such a name, and so is each call of a wrapper.
 
 var (
-	fsyncName = regexp.MustCompile(`^([sS]ync(Dir|File|Files|Logs|Mark)?|Fsync|Fdatasync)$`)
+	fsyncName = regexp.MustCompile(`^([sS]ync(Dir|File|Files|Logs|Mark|Parent)?|Fsync|Fdatasync)$`)
 	checkName = regexp.MustCompile(`^([pP]ermits?([A-Z].*)?|.*Permitted|[aA]uthorize([A-Z].*)?|` +
 		`[mM]ay(Read|ReadAll|ReadTxn|ChangeAll|WriteConfig|Call)|(Subject)?Allowed|HasRole)$`)
 	// checksIn has the further names of checks in single packages.
