@@ -5,7 +5,7 @@
 #	run.sh short           the tests of the short level; see internal/dev/level
 #	run.sh race            those of concurrent code, with the race detector, except the slowest
 #	run.sh race-all        the same with the slowest, and ./server at the level all
-#	run.sh rest MODULE...  what the level all adds; of interop, only the tests in ci.txt
+#	run.sh rest MODULE...  what the level all adds; of interop, only backup and what is in ci.txt
 #	run.sh long MODULE...  all of interop and what the level long adds, unless it has a make target
 #
 # The lists of packages are words, and are meant to be split.
@@ -145,8 +145,8 @@ rest)
   timeout=50m skip=''
   listed=$(awk '/^Test/ { print $1 }' "$(dirname "$0")/ci.txt" | paste -s -d '|' -)
   compute_beside 'Short|Cases|NeedAll'
-  test_listed $(packages | grep '^\./interop/')
-  go_test $(packages | grep -E "$later" | grep -v '^\./interop/')
+  test_listed $(packages | grep '^\./interop/' | grep -vx ./interop/backup)
+  go_test ./interop/backup $(packages | grep -E "$later" | grep -v '^\./interop/')
   test_further 'Short|Cases|NeedAll' $(short_packages | grep -vE "$computing")
   for module in "$@"; do
     (
