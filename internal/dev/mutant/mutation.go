@@ -27,6 +27,7 @@ type Mutation struct {
 // Kind is a class of mutations that can be selected. Most mutations have none.
 type Kind string
 
+// The kinds of mutations.
 const (
 	Fsync      Kind = "fsync"      // an fsync is dropped
 	Permission Kind = "permission" // a check always passes, or accepts another permission

@@ -87,7 +87,8 @@ func (f *mutationFinder) changePermissions(whole ast.Node, e ast.Expr, n need) {
 	isSingle := right&(right-1) == 0
 	for i, name := range permissions {
 		bit := int64(1) << i
-		wrong, change := right, ""
+		var wrong int64
+		var change string
 		switch {
 		case n == needsOne:
 			wrong, change = right|bit, "also accepts "
