@@ -37,8 +37,8 @@ type collector struct {
 
 	proposals       map[entryRef]Micros // when each uncommitted entry was proposed
 	commitLat       []Micros
-	ackLat          []Micros
-	readLat         []Micros
+	ackLat          responses
+	readLat         responses
 	commitHops      []int // successive messages from a proposal to its commit
 	diffs           int
 	truncs          int
@@ -251,7 +251,7 @@ func (c *collector) writeSent(w *world, cmd *Command) {
 
 func (c *collector) writeAcked(w *world, cmd *Command) {
 	c.ackCount++
-	c.ackLat = append(c.ackLat, w.now-cmd.sent)
+	c.ackLat.add(w.now, w.now-cmd.sent)
 	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
 	c.waitingSince, c.failedAt, c.newestAcked = w.now, 0, max(c.newestAcked, cmd.sent)
 }
@@ -265,9 +265,9 @@ func (c *collector) writeFailed(w *world, by *client, cmd *Command) {
 	}
 }
 
-func (c *collector) recordRead(_ *world, took Micros, stale bool) {
+func (c *collector) recordRead(w *world, took Micros, stale bool) {
 	c.reads++
-	c.readLat = append(c.readLat, took)
+	c.readLat.add(w.now, took)
 	if stale {
 		c.stale++
 	}

@@ -47,30 +47,34 @@ func (c *collector) addUnfinished(w *world, m *Measures) {
 	m.ReadLatency, m.ReadsUnanswered = w.latencies(c.readLat, false, false)
 }
 
-// usualGap is like usualWait, for the time between two acknowledged writes.
-func (c *collector) usualGap() Micros {
-	if len(c.ackLat) == 0 {
+// responses has the times and the latencies of the successful writes or reads, oldest first.
+type responses struct{ at, took []Micros }
+
+func (r *responses) add(at, took Micros) { r.at, r.took = append(r.at, at), append(r.took, took) }
+
+// patience returns the longest wait that the recent latencies explain, or 0 if there are none. They
+// begin with the last response before the newest request was sent. So a lasting slowdown counts,
+// but not the requests that have waited together for the end of one outage.
+func (r *responses) patience() Micros {
+	last := len(r.at) - 1
+	if last < 0 {
 		return 0
 	}
-	return min(c.longestWait, attemptTimeout+2*slices.Min(c.ackLat))
+	earlier, _ := slices.BinarySearch(r.at, r.at[last]-r.took[last]+1)
+	return attemptTimeout + 2*slices.Min(r.took[max(earlier-1, 0):])
 }
 
-// usualWait returns how long a request may be in flight at the end of a healthy run: as long as the
-// slowest response took, unless that has waited for the end of an outage.
-func usualWait(answered []Micros) Micros {
-	if len(answered) == 0 {
-		return 0
-	}
-	return min(slices.Max(answered), attemptTimeout+2*slices.Min(answered))
-}
+// usualGap returns how long a healthy run may go without an acknowledged write.
+func (c *collector) usualGap() Micros { return min(c.longestWait, c.ackLat.patience()) }
 
 // latencies returns the quantiles of all writes or reads, and how many are overdue. A request that
 // was given up ranks behind all that were answered.
-func (w *world) latencies(answered []Micros, writes, stalled bool) (q Quantiles, overdue int64) {
-	s, usual, slowest := sample[Micros]{exact: answered}, usualWait(answered), Micros(0)
-	if len(answered) > 0 {
-		slowest = slices.Max(answered)
+func (w *world) latencies(answered responses, writes, stalled bool) (q Quantiles, overdue int64) {
+	s, slowest := sample[Micros]{exact: answered.took}, Micros(0)
+	if len(answered.took) > 0 {
+		slowest = slices.Max(answered.took)
 	}
+	usual := min(slowest, answered.patience()) // for a request in flight at the end of a healthy run
 	for _, c := range w.writes.all {
 		switch {
 		case c.OK || (c.Op == "write") != writes:

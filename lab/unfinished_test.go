@@ -107,3 +107,22 @@ func TestOvertakenWritesAreNoOutage(t *testing.T) {
 		}
 	}
 }
+
+// Writes that are slow for good are no outage, although earlier ones were fast.
+func TestOutageEndsAfterLastingSlowdown(t *testing.T) {
+	for _, load := range []string{"3 every 200ms spread once", "1 closed"} {
+		for _, p := range []string{ZooKeeper, Zebu} {
+			stats := sweepText(t, p, 3, "duration 60s\nfsync 5ms\nat 1s disk all x200\n"+
+				"at 5s crash leader\nat 6s start down\nwriters "+load+" timeout 20s")
+			assert.Zero(t, stats["unavailable"].Unfinished, "%s: %s", p, load)
+			assert.Zero(t, stats["unanswered"].Max, "%s: %s", p, load)
+		}
+	}
+}
+
+// Writes that have waited for the end of one outage do not make the next one look normal.
+func TestSecondStallIsUnfinished(t *testing.T) {
+	st := sweepText(t, Zebu, 3, "duration 6s\nfsync 5ms\nwriters 5 closed think 1s timeout 20s\n"+
+		"at 500ms pause all for 3500ms\nat 4500ms disk all x1000")["unavailable"]
+	assert.Equal(t, 3, st.Unfinished)
+}
