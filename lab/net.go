@@ -395,6 +395,7 @@ func (w *world) restoreLink(from, to int) {
 		return
 	}
 	w.record(Event{Kind: Heal, Server: from, Peer: to, Index: -1})
+	w.healed = true
 	w.faultEnded()
 	a, b := w.servers[from-1], w.servers[to-1]
 	there, back := w.pipes[from-1][to-1], w.pipes[to-1][from-1]

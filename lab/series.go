@@ -101,10 +101,13 @@ func Aggregate(runs []Run) Series {
 		Servers:  first.Servers,
 		Seed:     first.Seed,
 		Seeds:    len(runs),
-
-		Uncompared: first.uncompared,
 	}
 	for i := range runs {
+		for _, caveat := range runs[i].uncompared {
+			if !slices.Contains(s.Uncompared, caveat) {
+				s.Uncompared = append(s.Uncompared, caveat)
+			}
+		}
 		for _, refusal := range slices.Compact(slices.Sorted(slices.Values(runs[i].refusals))) {
 			if s.Refused == nil {
 				s.Refused = map[string]int{}

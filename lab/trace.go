@@ -306,6 +306,7 @@ type Series struct {
 	// Refused counts the runs in which a system has refused a reconfiguration, by step and reason.
 	Refused map[string]int `json:"refused,omitempty"`
 	// Uncompared has the scenario's steps and modes that cannot be compared with the real system.
+	// Each begins with its quoted name. Other entries are sentences about what the lab leaves out.
 	Uncompared []string `json:"uncompared,omitempty"`
 }
 

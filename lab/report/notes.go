@@ -33,8 +33,8 @@ func UndetectedNote(series []lab.Series) string {
 		"A longer one may give another result"
 }
 
-// SystemNotes returns a line for each reconfiguration that a system has refused, and one for what
-// the scenario uses that cannot be compared with real servers.
+// SystemNotes returns a line for each reconfiguration that a system has refused, one for what
+// the scenario uses that cannot be compared with real servers, and one if it heals a cut.
 func SystemNotes(series []lab.Series) (notes []string) {
 	var uncompared []string
 	for _, s := range series {
@@ -45,11 +45,18 @@ func SystemNotes(series []lab.Series) (notes []string) {
 		uncompared = append(uncompared, s.Uncompared...)
 	}
 	slices.Sort(uncompared)
-	if len(uncompared) > 0 {
-		notes = append(notes,
-			"Not compared with real servers: "+strings.Join(slices.Compact(uncompared), ", "))
+	var steps, sentences []string
+	for _, text := range slices.Compact(uncompared) {
+		if strings.HasPrefix(text, `"`) {
+			steps = append(steps, text)
+		} else {
+			sentences = append(sentences, text)
+		}
 	}
-	return notes
+	if len(steps) > 0 {
+		notes = append(notes, "Not compared with real servers: "+strings.Join(steps, ", "))
+	}
+	return append(notes, sentences...)
 }
 
 // diagramMeasures are the measures that a reader takes from a diagram.

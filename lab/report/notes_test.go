@@ -32,3 +32,29 @@ func TestPageNamesUndetectedFault(t *testing.T) {
 	require.NoError(t, Write(&b, nil, series, ""))
 	assert.True(t, strings.Contains(b.String(), "Undetected fault: zookeeper in 4 of 5 runs"))
 }
+
+// Without the note, a user would take the lab's count of failed writes for that of real servers.
+func TestHealedCutIsNoted(t *testing.T) {
+	for steps, healed := range map[string]bool{
+		"at 0s isolate leader\nat 50ms heal":             true,
+		"at 0s flap follower 1 off 20ms on 20ms times 1": true,
+		"at 0s isolate leader":                           false,
+		"at 0s heal":                                     false,
+	} {
+		sc, err := lab.ParseScenario("s", "servers 3\nduration 100ms\n"+steps)
+		require.NoError(t, err)
+		var all []lab.Series
+		for _, protocol := range []string{lab.Zebu, lab.Raft} {
+			_, series, err := lab.Sweep(sc, protocol, 1, 2)
+			require.NoError(t, err)
+			all = append(all, series)
+		}
+		notes := SystemNotes(all)
+		if !healed {
+			assert.Empty(t, notes, steps)
+			continue
+		}
+		require.Len(t, notes, 1, steps)
+		assert.Regexp(t, "^After a cut, real TCP connections resume later.*more writes", notes[0])
+	}
+}
