@@ -1,9 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,11 +62,40 @@ func TestLabReport(t *testing.T) {
 			},
 		})
 	}
-	assert.Contains(t, labReport(runs), "| star partition |  |  | 2.00, 10.50, never |  |\n")
-	assert.Contains(t, labReport(runs), "| star partition |  |  | 42 %, 1.05 s |  |\n")
+	assert.Contains(t, labReport(runs), "| star partition | – | 2.00, 10.50, never | – |  | – |  |  |\n")
+	assert.Contains(t, labReport(runs), "| star partition | – | 42 %, 1.05 s | – |  | – |  |  |\n")
 	assert.Contains(t, labReport(runs), "One ensemble runs at a time.")
 	runs[1].Alone = false
 	assert.Contains(t, labReport(runs), "Several ensembles share the host.")
+}
+
+// The tests of package lab/report find a figure by its scenario, label and column. A report with
+// another layout than the stored page would break them after an hour of measuring.
+func TestStoredSectionsHaveTheReportsLayout(t *testing.T) {
+	// layout keeps the cells before the figures, and the number of cells.
+	layout := func(text string) (lines []string) {
+		labels := 0
+		for line := range strings.Lines(text) {
+			cells := strings.Split(line, "|")
+			if len(cells) == 1 {
+				labels = 0
+			} else if at := slices.Index(cells, " ZooKeeper: lab "); at > 0 {
+				labels = at
+			} else if labels > 0 {
+				line = fmt.Sprint(cells[:labels], len(cells), "\n")
+			} else {
+				line = cells[1] + "\n"
+			}
+			lines = append(lines, line)
+		}
+		return lines
+	}
+	stored, shared := readPage(t, detailsFile), []*failoverRun{{}}
+	p := pages{answers: readPage(t, answersFile), details: stored}
+	require.NoError(t, p.put(section{text: labReport(shared)}))
+	require.NoError(t, p.put(section{text: stepsReport(shared)}))
+	assert.NotEqual(t, stored, p.details)
+	assert.Equal(t, layout(stored), layout(p.details))
 }
 
 func TestTunedScenarios(t *testing.T) {

@@ -24,36 +24,46 @@ func labRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
-const labMethod = `Each member has a network namespace, and a probe that writes to it every 50 ms. A zoo.cfg has
-%s. %s
-The cells show the seconds without an acknowledged write in each run; "never" means %.0f s or more.
+const labMethod = `Each server has its own network namespace. Its client writes every 50 ms, and does not retry.
+A zoo.cfg has %s. %s
+
+The table shows the seconds without an acknowledged write, for each real run. "never" means %.0f s or
+more.
+
 `
 
 const labWritesMethod = `
 ### Failed and slow writes
 
-The share of the probes' writes that were not acknowledged within %[2]g s, and the slowest of the
-others, as medians of the same runs. Writes count if they began between the fault and %[1]g s after
-its last step. A failed member's probe counts too. A cut link is between the leader and a follower.
+Each cell has two medians of the same runs: the share of writes that were not acknowledged within
+%[2]g s, and the latency of the slowest acknowledged write. They cover the writes that began from the
+start of the fault until %[1]g s after its last step.
 
-| Fault | zebu | ` + "`zebu etcd`" + ` | ZooKeeper | etcd |
-|---|---|---|---|---|
 `
 
-// labReport returns the section with the measurements that the tests of package lab read.
+// comparedColumns has two columns for each of [stepSystems]. Those of the lab are published as
+// notPredicted, and the tests of package lab/report fill them in.
+const (
+	comparedColumns = " ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |"
+	notPredicted    = " – |"
+)
+
+// labReport returns the section with the measurements that the tests of package lab/report read.
 func labReport(runs []*failoverRun) string {
+	const columns = comparedColumns + " `zebu etcd`: real |\n"
 	b := newSection("Failover time", "failover --scenarios 'lab-*'", "/dev/shm")
 	fmt.Fprintf(b, labMethod, strings.Join(failover.Settings, ", "), describeSharing(runs),
 		failover.GapLimit.Seconds())
-	b.WriteString("\n")
-	b.WriteString("| Scenario | Fault | zebu | `zebu etcd` | ZooKeeper | etcd |\n" +
-		"|---|---|---|---|---|---|\n")
+	b.WriteString("| Scenario | Fault |" + columns + strings.Repeat("|---", 9) + "|\n")
 	for _, s := range failover.Lab {
-		fmt.Fprintf(b, "| `%s` | %s |%s\n", s.Name, s.Text, labCells(runs, s, listGaps))
+		fmt.Fprintf(b, "| `%s` | %s |%s%s\n", s.Name, s.Text, comparedCells(runs, s, listGaps),
+			realCell(runs, s, "zebu-etcd", listGaps))
 	}
 	fmt.Fprintf(b, labWritesMethod, failover.Window.Seconds(), failover.WriteTimeout.Seconds())
+	b.WriteString("| Fault |" + columns + strings.Repeat("|---", 8) + "|\n")
 	for _, s := range failover.Lab {
-		fmt.Fprintf(b, "| %s |%s\n", s.Text, labCells(runs, s, describeWrites))
+		fmt.Fprintf(b, "| %s |%s%s\n", s.Text, comparedCells(runs, s, describeWrites),
+			realCell(runs, s, "zebu-etcd", describeWrites))
 	}
 	b.WriteString("\n### Tuned servers\n\n| System | Settings for a failure timeout of 300 ms |\n" +
 		"|---|---|\n")
@@ -64,26 +74,38 @@ func labReport(runs []*failoverRun) string {
 	b.WriteString("\n| Runs with a new epoch or term | zebu | `zebu etcd` | ZooKeeper | etcd |\n" +
 		"|---|---|---|---|---|\n")
 	for _, s := range failover.Lab {
-		if s.Measures(failover.Elections) {
-			fmt.Fprintf(b, "| %s |%s\n", s.Text, labCells(runs, s, countElections))
+		if !s.Measures(failover.Elections) {
+			continue
 		}
+		fmt.Fprintf(b, "| %s |", s.Text)
+		for _, system := range failoverSystems {
+			b.WriteString(realCell(runs, s, system, countElections))
+		}
+		b.WriteString("\n")
 	}
 	return b.String()
 }
 
-// labCells returns a table cell for each system. format gets its runs, if it has any.
-func labCells(
+// comparedCells returns the cells of [comparedColumns].
+func comparedCells(
 	runs []*failoverRun, s failover.Scenario, format func([]*failoverRun) string,
 ) (cells string) {
-	for _, system := range failoverSystems {
-		match := func(r *failoverRun) bool { return r.Scenario == s.Name && r.System == system }
-		text := ""
-		if own := runsOf(runs, match); len(own) > 0 {
-			text = format(own)
-		}
-		cells += " " + text + " |"
+	for _, system := range stepSystems {
+		cells += notPredicted + realCell(runs, s, system, format)
 	}
 	return cells
+}
+
+// realCell returns the table cell of a system. format gets its runs, if it has any.
+func realCell(
+	runs []*failoverRun, s failover.Scenario, system string, format func([]*failoverRun) string,
+) string {
+	match := func(r *failoverRun) bool { return r.Scenario == s.Name && r.System == system }
+	own := runsOf(runs, match)
+	if len(own) == 0 {
+		return "  |"
+	}
+	return " " + format(own) + " |"
 }
 
 func listGaps(runs []*failoverRun) string {

@@ -21,14 +21,11 @@ func stepRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
-const stepsMethod = `The servers run the lab's scenario files in internal/dev/failover/steps.
-The first line of each file describes it. %s
-Each value is one run, and a latency is its median. A seccomp filter delays the fsyncs.
-Reconfigurations go to the leader. For quorum reads, which ZooKeeper lacks, zebu has
-zebu.sync.quorum=true.
+const stepsMethod = `Real servers run the lab's scenario files in internal/dev/failover/steps, once each.
+%s A seccomp filter delays the fsyncs. Reconfigurations go to the
+leader, and a latency is the median of a run. ZooKeeper has no quorum reads, and zebu uses
+zebu.sync.quorum=true for them.
 
-| Scenario | Figure | ZooKeeper | zebu | etcd |
-|---|---|---|---|---|
 `
 
 // stepsReport returns the section with the measurements of [failover.Scripts], which the tests of
@@ -36,20 +33,20 @@ zebu.sync.quorum=true.
 func stepsReport(runs []*failoverRun) string {
 	b := newSection("The lab's steps on real servers", "failover --scenarios 'step-*'", "/dev/shm")
 	fmt.Fprintf(b, stepsMethod, describeSharing(runs))
+	b.WriteString("| Scenario | Fault | Figure |" + comparedColumns + "\n" +
+		strings.Repeat("|---", 9) + "|\n")
 	for _, s := range failover.Scripts() {
+		start := fmt.Sprintf("| `%s` | %s |", s.Name, s.Script.Title)
 		for _, row := range s.Script.Rows {
-			fmt.Fprintf(b, "| `%s` | %s |", s.Name, row.Label)
-			for _, system := range stepSystems {
-				own := runsOf(runs, func(r *failoverRun) bool {
-					return r.Scenario == s.Name && r.System == system
-				})
+			listValues := func(own []*failoverRun) string {
 				var texts []string
 				for _, value := range figuresOf(own, failover.Figure(row.Label)) {
 					texts = append(texts, row.Format(value))
 				}
-				fmt.Fprintf(b, " %s |", strings.Join(texts, ", "))
+				return strings.Join(texts, ", ")
 			}
-			b.WriteString("\n")
+			fmt.Fprintf(b, "%s %s |%s\n", start, row.Label, comparedCells(runs, s, listValues))
+			start = "| | |"
 		}
 	}
 	return b.String()

@@ -4,6 +4,7 @@
 set -eu
 copy=bin/published
 failed=
+predict="go test ./lab/report -run 'TestDocument(Comparison|Steps)' -update"
 
 measure() {
   set -- bin/bench "$@" --zebu bin/zebu --out $copy
@@ -43,6 +44,9 @@ if grep '^| [^|]* | – |' $copy/README.md || [ -n "$failed" ]; then
   echo "The results are incomplete, so bench is unchanged. Failed:${failed:- no command}" >&2
   echo "Find the cause first: a repeated command replaces its logs in $copy." >&2
   echo "When all have succeeded and no figure is missing, run: cp $copy/*.md bench" >&2
+  echo "Then fill in the lab's columns of details.md: $predict" >&2
   exit 1
 fi
 cp $copy/*.md bench
+echo "=== $predict"
+eval "$predict" # it fails if the lab disagrees with a new result, which is then bold

@@ -16,7 +16,7 @@ import (
 	"zebu/lab"
 )
 
-var update = flag.Bool("update", false, "write new tables and pictures into the articles")
+var update = flag.Bool("update", false, "write new tables and pictures into the manual")
 
 const docs = "../../docs/"
 
@@ -68,11 +68,7 @@ func articles() []article {
 
 func (a article) file() string { return docs + a.name + ".md" }
 
-func (a article) text(t *testing.T) string {
-	text, err := os.ReadFile(a.file())
-	require.NoError(t, err)
-	return string(text)
-}
+func (a article) text(t *testing.T) string { return readFile(t, a.file()) }
 
 // report runs a scenario with a number of seeds, and returns its report.
 func (a article) report(t *testing.T, scenario string, seeds int) string {

@@ -3,9 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,18 +18,18 @@ import (
 
 // figure is a result that is compared with real servers.
 type figure struct {
-	name, format, unit string
-	tolerance          float64 // or a quarter of the measured value
+	name, format string
+	tolerance    float64 // or a quarter of the measured value
 }
 
 // The figures: seconds without writes, the percentage of failed writes, and the slowest other one.
 var (
-	gap     = figure{"gap", "%.2f s", "s", 0.2}
-	failed  = figure{"failed", "%.0f %%", "points", 5}
-	slowest = figure{"slowest", "%.2f s", "s", 0.2}
+	gap     = figure{"gap", "%.2f", 0.2}
+	failed  = figure{"failed", "%.0f %%", 5}
+	slowest = figure{"slowest", "%.2f s", 0.2}
 )
 
-// disagreements has the cells that are bold in the article, which says why, and by how much each
+// disagreements has the cells that are bold in details.md, which says why, and by how much each
 // may exceed its tolerance.
 var disagreements = map[string]float64{
 	"restart zookeeper slowest":     0.4,
@@ -49,6 +47,7 @@ type comparison struct {
 	scenario            *lab.Scenario
 	system              string
 	predicted, measured map[figure]float64
+	gaps, writes        figureRow
 }
 
 func (c comparison) agrees(f figure, extra float64) bool {
@@ -76,28 +75,28 @@ func numbersIn(t *testing.T, cell string) (values []float64) {
 }
 
 // compareWithServers simulates the cells that "bench failover" has recorded.
-func compareWithServers(t *testing.T, seeds map[string]int) (all []comparison) {
-	page, err := os.ReadFile("../../bench/details.md")
-	require.NoError(t, err)
-	_, writes, _ := strings.Cut(string(page), "### Failed and slow writes")
-	columns := map[string]int{lab.Zebu: 3, lab.ZooKeeper: 5, lab.Etcd: 6}
-	for _, row := range regexp.MustCompile("(?m)^\\| `lab-(.*?)`.*").FindAllStringSubmatch(string(page), -1) {
-		text, err := os.ReadFile("../scenarios/measured/" + row[1] + ".txt")
-		require.NoError(t, err)
-		sc, err := lab.ParseScenario(row[1], string(text))
-		require.NoError(t, err)
-		_, writesRow, found := strings.Cut(writes, "\n| "+sc.Title+" ")
-		require.True(t, found, sc.Title)
-		for _, system := range lab.Systems() {
-			gaps := numbersIn(t, strings.Split(row[0], "|")[columns[system]])
-			others := numbersIn(t, strings.Split(writesRow, "|")[columns[system]-2])
-			measured := map[figure]float64{gap: median(gaps), failed: others[0], slowest: others[1]}
-			all = append(all, comparison{sc, system, predict(t, sc, system, seeds[system]), measured})
-		}
-	}
+func compareWithServers(t *testing.T, page details, seeds map[string]int) (all []comparison) {
 	files, err := filepath.Glob("../scenarios/measured/*.txt")
 	require.NoError(t, err)
-	require.Len(t, all, 3*len(files), "each scenario has a row of measurements")
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		sc, err := lab.ParseScenario(name, readFile(t, file))
+		require.NoError(t, err)
+		gaps := page.row(t, " `lab-"+name+"` ", sc.Title)
+		writes := page.row(t, "### Failed and slow writes", sc.Title)
+		for i, system := range lab.Systems() {
+			others := numbersIn(t, writes.real(i))
+			measured := map[figure]float64{
+				gap:     median(numbersIn(t, gaps.real(i))),
+				failed:  others[0],
+				slowest: others[1],
+			}
+			predicted := predict(t, sc, system, seeds[system])
+			all = append(all, comparison{sc, system, predicted, measured, gaps, writes})
+		}
+	}
+	require.Equal(t, len(files), strings.Count(page.String(), "\n| `lab-"), "a row has no scenario")
 	return all
 }
 
@@ -158,7 +157,8 @@ func checkAgreement(t *testing.T, cells []comparison, unsettled map[string]float
 
 // Two medians settle only with the seeds of the next test.
 func TestAgreesWithRealServers(t *testing.T) {
-	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 11})
+	seeds := map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 11}
+	cells := compareWithServers(t, readDetails(t), seeds)
 	checkAgreement(t, cells, map[string]float64{"wan etcd gap": 0.2, "wan zookeeper gap": 0.1})
 }
 
@@ -166,43 +166,28 @@ func TestDocumentComparison(t *testing.T) {
 	if !*update {
 		level.NeedLong(t)
 	}
-	cells := compareWithServers(t, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
+	page, count := readDetails(t), newTally()
+	cells := compareWithServers(t, page, map[string]int{lab.ZooKeeper: 50, lab.Zebu: 50, lab.Etcd: 50})
 	checkAgreement(t, cells, nil)
-	for _, f := range []figure{gap, failed, slowest} {
-		checkBlock(t, "compared "+f.name, comparisonTable(cells, f))
+	for _, c := range cells {
+		c.fillIn()
+		zero := comparison{measured: c.measured}
+		for _, f := range []figure{gap, failed, slowest} {
+			count.add(c.agrees(f, 0), zero.agrees(f, 0))
+		}
 	}
+	checkBlock(t, detailsFile, page.String(), "compared failovers", "Leader and link faults: "+count.String())
 }
 
-func comparisonTable(cells []comparison, f figure) string {
-	format := func(v float64) string {
-		return strings.Replace(fmt.Sprintf(f.format, v), "+Inf s", "never", 1)
+// fillIn writes the lab's figures into the page, and marks the real ones that disagree.
+func (c comparison) fillIn() {
+	predicted := func(f figure) string {
+		return strings.Replace(fmt.Sprintf(f.format, c.predicted[f]), "+Inf", "never", 1)
 	}
-	table := "| Fault | ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |\n|---|" +
-		strings.Repeat("---:|", 6)
-	agreeing := len(cells)
-	for i, c := range cells {
-		if i%3 == 0 {
-			table += "\n| " + c.scenario.Title + " |"
-		}
-		measured := format(c.measured[f])
-		if !c.agrees(f, 0) {
-			measured = "**" + measured + "**"
-			agreeing--
-		}
-		table += fmt.Sprintf(" %s | %s |", format(c.predicted[f]), measured)
+	measured := func(f figure) string {
+		return boldUnless(c.agrees(f, 0), fmt.Sprintf(f.format, c.measured[f]))
 	}
-	return table + fmt.Sprintf("\n\n%d of the %d cells agree within a quarter or %g %s.",
-		agreeing, len(cells), f.tolerance, f.unit)
-}
-
-// checkBlock compares a table with the one after a marker in the article on ZAB and Raft.
-func checkBlock(t *testing.T, name, table string) {
-	a, marker := articles()[0], "<!-- "+name+" -->"
-	require.Contains(t, a.text(t), marker)
-	renewed := regexp.MustCompile(`(?s)`+marker+`.*?<!-- end -->`).
-		ReplaceAllLiteralString(a.text(t), marker+"\n\n"+table+"\n\n<!-- end -->")
-	if *update {
-		require.NoError(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
-	}
-	assert.Equal(t, renewed, a.text(t), "go test ./lab/report -run TestDocument -update")
+	i := slices.Index(lab.Systems(), c.system)
+	c.gaps.set(i, predicted(gap), boldUnless(c.agrees(gap, 0), c.gaps.real(i)))
+	c.writes.set(i, predicted(failed)+", "+predicted(slowest), measured(failed)+", "+measured(slowest))
 }

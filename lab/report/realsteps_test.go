@@ -1,11 +1,8 @@
 package report
 
 import (
-	"fmt"
 	"math"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -24,26 +21,24 @@ var stepDisagreements = map[string]float64{
 	"catch-up-restart zookeeper time to a current read":   0.7,
 }
 
-// realSteps returns the values that "bench failover" has recorded for a row, by system.
-func realSteps(t *testing.T, s steps.Scenario, row steps.Row) map[string][]float64 {
-	page, err := os.ReadFile("../../bench/details.md")
-	require.NoError(t, err)
-	_, rest, found := strings.Cut(string(page), fmt.Sprintf("| `step-%s` | %s |", s.Name, row.Label))
-	require.True(t, found, "%s, %s: measure step-* as bench/publish.sh does", s.Name, row.Label)
-	values := map[string][]float64{}
+// realSteps returns the cells of a row, and the values that "bench failover" has recorded there, by
+// system.
+func realSteps(t *testing.T, page details, s steps.Scenario, row steps.Row) (figureRow, map[string][]float64) {
+	cells, values := page.row(t, " `step-"+s.Name+"` ", row.Label), map[string][]float64{}
 	for i, system := range lab.Systems() {
 		if system != lab.ZooKeeper || !s.Reads(lab.ReadQuorum) {
-			values[system] = numbersIn(t, strings.Split(rest, "|")[i])
+			values[system] = numbersIn(t, cells.real(i))
 		}
 	}
-	return values
+	return cells, values
 }
 
 func TestEachStepIsMeasured(t *testing.T) {
+	page := readDetails(t)
 	for _, s := range steps.All() {
 		assert.NotEmpty(t, s.Rows, s.Name)
 		for _, row := range s.Rows {
-			realSteps(t, s, row)
+			realSteps(t, page, s, row)
 		}
 	}
 }
@@ -78,37 +73,24 @@ func TestDocumentSteps(t *testing.T) {
 	if !*update {
 		level.NeedLong(t)
 	}
-	table := "| Scenario | Figure | ZooKeeper: lab | real | zebu: lab | real | etcd: lab | real |\n" +
-		"|---|---|" + strings.Repeat("---:|", 6)
-	cells, agreeing := 0, 0
+	page, count := readDetails(t), newTally()
 	for _, s := range steps.All() {
-		predicted := map[string][][]float64{}
-		for _, system := range lab.Systems() {
-			predicted[system] = predictSteps(t, s, system)
-		}
-		title := s.Title
-		for i, row := range s.Rows {
-			table += fmt.Sprintf("\n| %s | %s |", title, row.Label)
-			title = ""
-			measured := realSteps(t, s, row)
-			for _, system := range lab.Systems() {
+		for column, system := range lab.Systems() {
+			for i, own := range predictSteps(t, s, system) {
+				row := s.Rows[i]
+				cells, measured := realSteps(t, page, s, row)
 				if measured[system] == nil {
-					table += " | |"
+					cells.set(column, "", "")
 					continue
 				}
-				own, value := predicted[system][i], median(measured[system])
-				name, text := s.Name+" "+system+" "+row.Label, row.Format(value)
-				assert.LessOrEqual(t, excess(row, own, value), stepDisagreements[name],
-					"%s: predicted %s, measured %s", name, row.Format(median(own)), text)
-				cells++
-				if excess(row, own, value) <= 0 {
-					agreeing++
-				} else {
-					text = "**" + text + "**"
-				}
-				table += fmt.Sprintf(" %s | %s |", row.Format(median(own)), text)
+				name, value := s.Name+" "+system+" "+row.Label, median(measured[system])
+				predicted, off := row.Format(median(own)), excess(row, own, value)
+				assert.LessOrEqual(t, off, stepDisagreements[name],
+					"%s: predicted %s, measured %s", name, predicted, row.Format(value))
+				count.add(off <= 0, excess(row, []float64{0}, value) <= 0)
+				cells.set(column, predicted, boldUnless(off <= 0, cells.real(column)))
 			}
 		}
 	}
-	checkBlock(t, "compared steps", table+fmt.Sprintf("\n\n%d of the %d cells agree.", agreeing, cells))
+	checkBlock(t, detailsFile, page.String(), "compared steps", "The lab's steps: "+count.String())
 }

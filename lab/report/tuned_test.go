@@ -78,5 +78,6 @@ func TestDocumentTuning(t *testing.T) {
 		table += fmt.Sprintf("\n| %s | %s | %.2f s | %.2f s | %g s | %g s |", tuning[0], settings,
 			power.Median/1e6, restart.Median/1e6, float64(harmless)/1e6, float64(disruptive)/1e6)
 	}
-	checkBlock(t, "tuned", table)
+	a := articles()[0]
+	checkBlock(t, a.file(), a.text(t), "tuned", table)
 }
