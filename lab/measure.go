@@ -93,6 +93,7 @@ func (c *collector) countFault(w *world, harms bool) {
 	if harms && (c.faults == 0 || c.lastFaultAt < w.now) {
 		c.faults++
 		c.lastFaultAt, w.spared = w.now, nil
+		c.ackLat.sinceFault, c.readLat.sinceFault = nil, nil
 	}
 	if !slices.ContainsFunc(w.servers, w.isNewlyAffected) { // by an earlier step at this time
 		w.harmfulStep = w.currentStep
@@ -251,7 +252,7 @@ func (c *collector) writeSent(w *world, cmd *Command) {
 
 func (c *collector) writeAcked(w *world, cmd *Command) {
 	c.ackCount++
-	c.ackLat.add(w.now, w.now-cmd.sent)
+	c.ackLat.add(w, w.now-cmd.sent)
 	c.longestWait = max(c.longestWait, w.now-c.waitingSince)
 	c.waitingSince, c.failedAt, c.newestAcked = w.now, 0, max(c.newestAcked, cmd.sent)
 }
@@ -267,7 +268,7 @@ func (c *collector) writeFailed(w *world, by *client, cmd *Command) {
 
 func (c *collector) recordRead(w *world, took Micros, stale bool) {
 	c.reads++
-	c.readLat.add(w.now, took)
+	c.readLat.add(w, took)
 	if stale {
 		c.stale++
 	}

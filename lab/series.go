@@ -101,19 +101,17 @@ func Aggregate(runs []Run) Series {
 		Servers:  first.Servers,
 		Seed:     first.Seed,
 		Seeds:    len(runs),
+
+		Uncompared: first.uncompared,
 	}
 	for i := range runs {
-		for _, caveat := range runs[i].uncompared {
-			if !slices.Contains(s.Uncompared, caveat) {
-				s.Uncompared = append(s.Uncompared, caveat)
-			}
-		}
 		for _, refusal := range slices.Compact(slices.Sorted(slices.Values(runs[i].refusals))) {
 			if s.Refused == nil {
 				s.Refused = map[string]int{}
 			}
 			s.Refused[refusal]++
 		}
+		s.Healed = s.Healed || runs[i].healed
 		s.Undetected += min(1, runs[i].Measures.Undetected)
 		for line := range strings.Lines(runs[i].Measures.undetectedSteps) {
 			if step := strings.TrimSpace(line); !slices.Contains(s.UndetectedSteps, step) {

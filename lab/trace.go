@@ -60,6 +60,7 @@ type Run struct {
 	Warnings []string `json:"warnings,omitempty"`
 
 	refusals, uncompared []string // for [Series]
+	healed               bool     // for [Series]
 }
 
 // Mark is a step of a scenario that has run.
@@ -306,8 +307,10 @@ type Series struct {
 	// Refused counts the runs in which a system has refused a reconfiguration, by step and reason.
 	Refused map[string]int `json:"refused,omitempty"`
 	// Uncompared has the scenario's steps and modes that cannot be compared with the real system.
-	// Each begins with its quoted name. Other entries are sentences about what the lab leaves out.
 	Uncompared []string `json:"uncompared,omitempty"`
+	// Healed is true if a cut has ended in any run. Real connections then resume later, because the
+	// lab does not model TCP's retransmission backoff.
+	Healed bool `json:"healed,omitempty"`
 }
 
 // Stat is a measure, aggregated over all seeds that have it.

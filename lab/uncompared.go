@@ -47,14 +47,3 @@ func (sc *Scenario) uncompared(system string) (all []string) {
 	}
 	return all
 }
-
-// caveats returns the run's entries for [Series.Uncompared]. The lab does not model TCP's
-// retransmission backoff.
-func (w *world) caveats() []string {
-	all := w.sc.uncompared(w.protocol.Name())
-	if w.healed {
-		all = append(all, "After a cut, real TCP connections resume later than the lab's, "+
-			"so more writes can fail")
-	}
-	return all
-}

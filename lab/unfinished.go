@@ -47,21 +47,29 @@ func (c *collector) addUnfinished(w *world, m *Measures) {
 	m.ReadLatency, m.ReadsUnanswered = w.latencies(c.readLat, false, false)
 }
 
-// responses has the times and the latencies of the successful writes or reads, oldest first.
-type responses struct{ at, took []Micros }
+// responses has the latencies of the successful writes or reads.
+type responses struct {
+	took       []Micros
+	sinceFault []Micros // of the requests that were sent since the last fault
+}
 
-func (r *responses) add(at, took Micros) { r.at, r.took = append(r.at, at), append(r.took, took) }
-
-// patience returns the longest wait that the recent latencies explain, or 0 if there are none. They
-// begin with the last response before the newest request was sent. So a lasting slowdown counts,
-// but not the requests that have waited together for the end of one outage.
-func (r *responses) patience() Micros {
-	last := len(r.at) - 1
-	if last < 0 {
-		return 0
+func (r *responses) add(w *world, took Micros) {
+	r.took = append(r.took, took)
+	if w.now-took >= w.stats.lastFaultAt {
+		r.sinceFault = append(r.sinceFault, took)
 	}
-	earlier, _ := slices.BinarySearch(r.at, r.at[last]-r.took[last]+1)
-	return attemptTimeout + 2*slices.Min(r.took[max(earlier-1, 0):])
+}
+
+// patience returns the longest wait that the latencies explain, or 0 if there are none. Only the
+// requests since the last fault can show that it has slowed the system down for good.
+func (r *responses) patience() Micros {
+	switch {
+	case len(r.sinceFault) > 0:
+		return attemptTimeout + 2*slices.Min(r.sinceFault)
+	case len(r.took) > 0:
+		return attemptTimeout + 2*slices.Min(r.took)
+	}
+	return 0
 }
 
 // usualGap returns how long a healthy run may go without an acknowledged write.

@@ -126,3 +126,12 @@ func TestSecondStallIsUnfinished(t *testing.T) {
 		"at 500ms pause all for 3500ms\nat 4500ms disk all x1000")["unavailable"]
 	assert.Equal(t, 3, st.Unfinished)
 }
+
+// Successive stalls are no lasting slowdown, even if no fast write is between them.
+func TestThirdStallIsUnfinished(t *testing.T) {
+	for _, p := range []string{ZooKeeper, Zebu} {
+		st := sweepText(t, p, 10, "duration 12s\nfsync 5ms\nwriters 1 closed timeout 20s\n"+
+			"at 1s pause all for 4s\nat 5003ms pause all for 4s\nat 9003ms disk all x1000")["unavailable"]
+		assert.Equal(t, 10, st.Unfinished, p)
+	}
+}

@@ -45,18 +45,15 @@ func SystemNotes(series []lab.Series) (notes []string) {
 		uncompared = append(uncompared, s.Uncompared...)
 	}
 	slices.Sort(uncompared)
-	var steps, sentences []string
-	for _, text := range slices.Compact(uncompared) {
-		if strings.HasPrefix(text, `"`) {
-			steps = append(steps, text)
-		} else {
-			sentences = append(sentences, text)
-		}
+	if len(uncompared) > 0 {
+		notes = append(notes,
+			"Not compared with real servers: "+strings.Join(slices.Compact(uncompared), ", "))
 	}
-	if len(steps) > 0 {
-		notes = append(notes, "Not compared with real servers: "+strings.Join(steps, ", "))
+	if slices.ContainsFunc(series, func(s lab.Series) bool { return s.Healed }) {
+		notes = append(notes, "After a cut, real TCP connections resume later than the lab's, "+
+			"so more writes can fail")
 	}
-	return append(notes, sentences...)
+	return notes
 }
 
 // diagramMeasures are the measures that a reader takes from a diagram.

@@ -47,6 +47,7 @@ func TestHealedCutIsNoted(t *testing.T) {
 		for _, protocol := range []string{lab.Zebu, lab.Raft} {
 			_, series, err := lab.Sweep(sc, protocol, 1, 2)
 			require.NoError(t, err)
+			assert.Empty(t, series.Uncompared, "programs expect only steps there")
 			all = append(all, series)
 		}
 		notes := SystemNotes(all)
