@@ -14,6 +14,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
+	"zebu/internal/orders"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
 	"zebu/status"
@@ -96,6 +97,9 @@ var guards = []struct {
 		wait.Until(g.t, "its end", func() bool { return g.Server.Server().Connections == before })
 		return 0
 	}, false},
+	{"a close behind a large reply", closeBehindLargeReply, false},
+	{"a rate limit on another address", limitAnotherAddress, false},
+	{"a lock holder whose session is terminated", terminateSlowHolder, true},
 }
 
 // A guard may delay large work. But a client that keeps reading and pinging keeps its session and
@@ -228,4 +232,85 @@ func paceEphemerals(g *guarded, slow *slowClient) int {
 	slow.send(repeated(2200, proto.OpCreate, create)...)
 	g.pipeline(g.connect(shortSession), repeated(2500, proto.OpCreate, create))
 	return 2200
+}
+
+// closeBehindLargeReply shuts a client down as the C client does. Its lock must not outlast its
+// session timeout.
+func closeBehindLargeReply(g *guarded, _ *slowClient) int {
+	c := g.startSlowClient("closing")
+	c.send(append(largeReads(2), zktest.Request(2, proto.OpCloseSession, nil))...)
+	time.AfterFunc(time.Second, func() { _ = c.conn.Close() })
+	return c.freeze()
+}
+
+// limitAnotherAddress reads large znodes as the C client does. It sends no pings while it waits,
+// and gives up after two thirds of its timeout without a complete reply.
+func limitAnotherAddress(g *guarded, _ *slowClient) int {
+	g.order(orders.Request{
+		Action: orders.SetLimit,
+		Client: orders.Client{Address: "127.0.0.7"},
+		Rates:  orders.Rates{Requests: 20},
+		For:    3_600_000,
+	})
+	wait.Until(g.t, "the limit applies", g.env.Limits.HasRates)
+	const timeout, reads = 10 * time.Second, 4
+	c := g.connect(int32(timeout.Milliseconds()))
+	c.Send(largeReads(reads)...)
+	c.Conn = slowReader{c.Conn}
+	for range reads {
+		began := time.Now()
+		hdr, _ := c.Reply()
+		assert.Equal(g.t, proto.OK, hdr.Err)
+		assert.Less(g.t, time.Since(began), timeout/3, "the time for a reply")
+	}
+	return 0
+}
+
+func terminateSlowHolder(g *guarded, _ *slowClient) int {
+	c := g.startSlowClient("terminated")
+	c.receive(2 * slowBurst)
+	var lock proto.Stat
+	lock.Decode(new(proto.NewDecoder(g.admin.Must(1, proto.OpExists, zktest.Read(c.lock, false)))))
+	g.order(orders.Request{Action: orders.EndSession, Session: lock.EphemeralOwner})
+	began := time.Now()
+	wait.Until(g.t, "the end of its connection", c.isClosed.Load)
+	assert.Less(g.t, time.Since(began), inTransit)
+	return 0
+}
+
+// A client takes each message as a sign that its session is alive. So a partitioned follower must
+// stop sending before the leader gives the client's lock to another one.
+func TestPartitionedFollowerStopsFeedingLockHolder(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		var cut zktest.Gate
+		for id := proto.ServerID(2); id <= 3; id++ {
+			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
+			*port = startRelay(t, *port, func([]byte) { cut.Pass() })
+		}
+		leader, others := startHangingMembers(t, configs[1:])
+		follower := &guarded{t: t, hangingServer: startHanging(t, configs[0])}
+		awaitRoles(t, append(others, leader, follower.hangingServer))
+		follower.admin = follower.connect(zktest.LongSession)
+		holder := follower.startSlowClient("holder")
+		holder.receive(2 * slowBurst)
+		time.Sleep(slowTimeout / 2)
+
+		cut.Close(t)
+		wait.Until(t, "the end of the lock", func() bool { return !leader.exists(holder.lock) })
+		time.Sleep(inTransit)
+		assert.True(t, holder.isClosed.Load(), "the client still believes that it holds the lock")
+	})
+}
+
+// The reply to closeSession confirms that the locks are released, so it gets more time.
+func TestSlowClientGetsItsClosingReply(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		g := startGuarded(t, status.Follower, false)
+		c := g.startSlowClient("leaving")
+		c.receive(400_000)
+		c.send(zktest.Request(1, proto.OpCloseSession, nil))
+		wait.Until(t, "the end of its connection", c.isClosed.Load)
+		assert.EqualValues(t, 1, c.replies.Load())
+	})
 }

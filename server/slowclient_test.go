@@ -18,6 +18,8 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/dev/wait"
+	"zebu/internal/orders"
+	"zebu/internal/security/audit"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
@@ -33,6 +35,8 @@ const (
 	slowTimeout  = shortSession * time.Millisecond
 	largeValue   = 1_000_000
 	eventPathLen = 20_000
+	// inTransit is how long a slow client can still receive after the server has decided to close.
+	inTransit = time.Second
 )
 
 // guarded is a server under test, and the ways to reach it.
@@ -107,6 +111,11 @@ func (g *guarded) connect(timeout int32) *zktest.Client {
 	}
 	c.Connect(timeout)
 	return c
+}
+
+func (g *guarded) order(r orders.Request) {
+	_, err := g.Order(g.t.Context(), r, audit.Caller{})
+	require.NoError(g.t, err)
 }
 
 // watch gives c a recursive watch on a new znode. fire causes events of about that many bytes, and
@@ -193,7 +202,15 @@ func (c *slowClient) write() {
 func (c *slowClient) Read(p []byte) (int, error) {
 	c.frozen.Pass()
 	c.sending.Pass()
-	n, err := c.conn.Read(p[:min(len(p), 16<<10)])
+	return slowReader{c.conn}.Read(p)
+}
+
+// slowReader receives at the speed of slowLink.
+type slowReader struct{ net.Conn }
+
+// Read implements io.Reader.
+func (r slowReader) Read(p []byte) (int, error) {
+	n, err := r.Conn.Read(p[:min(len(p), 16<<10)])
 	time.Sleep(time.Duration(n) * time.Second / slowLink)
 	return n, err
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"zebu/internal/sys/sock"
-	"zebu/proto"
 )
 
 // A reader handles no requests while its outbox is congested, or while a rate limit delays it
@@ -36,9 +35,8 @@ type backlog struct {
 	counted int // its share of Set.backlogBytes
 	// isFull stops it from taking input until it is empty. What has waited in the sockets meanwhile
 	// does not show that the client is alive.
-	isFull    bool
-	arrivedAt proto.Millis // when the socket last had input
-	probedAt  proto.Millis // the end of the last probe
+	isFull  bool
+	silence silence // since the socket last had input
 }
 
 // add appends a copy of input.
@@ -77,7 +75,7 @@ func (c *conn) backlogRoom(least int) int {
 // addToBacklog stores input that has just arrived.
 func (c *conn) addToBacklog(input []byte) {
 	c.backlog.add(input)
-	c.backlog.arrivedAt = c.env.Now()
+	c.backlog.silence = silence{}
 	c.countBacklog()
 }
 
@@ -128,7 +126,7 @@ func (c *conn) receiveWhileCongested() {
 		if n > 0 {
 			c.addToBacklog(buf[:n])
 			c.readAhead(minBacklog)
-			c.recordActivity(c.backlog.arrivedAt)
+			c.recordActivity(c.env.Now())
 		}
 		// After the end of the input, the backlog is still served. A later read finds that end.
 		canReceive = err == nil || errors.Is(err, os.ErrDeadlineExceeded)

@@ -9,6 +9,9 @@ import (
 // the server has closed its own.
 const drainTime = time.Second
 
+// lastOutputTime is how long [outbox.closeSoon] keeps sending.
+const lastOutputTime = 100 * time.Millisecond
+
 // abort ends the connection at once. That also ends the reader.
 func (o *outbox) abort() {
 	o.mu.Lock()
@@ -65,11 +68,22 @@ func (o *outbox) release() {
 // after closeTimeout: a client that does not read must not keep the connection open. The caller
 // holds o.mu and calls flush afterwards.
 func (o *outbox) closeAfterFlush() {
-	if o.closing {
-		return
+	if !o.closing {
+		o.closeWithin(o.sender.closeTimeout)
 	}
+}
+
+// closeSoon is closeAfterFlush for a session that may have ended, or may expire soon. Its client
+// takes each message as a sign that it still holds its locks.
+func (o *outbox) closeSoon() {
+	if !o.dead {
+		o.closeWithin(lastOutputTime)
+	}
+}
+
+func (o *outbox) closeWithin(d time.Duration) {
 	o.closing = true
-	if err := o.raw.SetWriteDeadline(time.Now().Add(o.sender.closeTimeout)); err != nil {
+	if err := o.raw.SetWriteDeadline(time.Now().Add(d)); err != nil {
 		o.closeLocked()
 	}
 	o.drained.Broadcast()

@@ -100,11 +100,13 @@ func (c *conn) throttle(d time.Duration, reads *directReads) error {
 	}
 	c.flushOrDefer()
 	c.readAhead(minThrottledBacklog)
+	start := c.env.Now()
 	c.delay(d)
 	if c.gone.Load() || c.leaving.Load() || c.env.Stopping() {
 		return errClose
 	}
 	c.readAt = c.env.Now() // the delay is not the server's latency
+	c.backlog.silence.throttled += c.readAt - start
 	return c.checkProgress()
 }
 

@@ -82,7 +82,11 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 	if o.Close {
 		c.noteCause(c.causeOf(o))
 		c.abandonWrites()
-		c.closeAfterFlush()
+		if size == 0 {
+			c.closeSoon()
+		} else {
+			c.closeAfterFlush()
+		}
 		select {
 		case c.connected <- false: // the connection is refused without an answer
 		default:

@@ -15,9 +15,17 @@ import (
 // A frozen client's session then expires as usual. A live client, such as one behind a full
 // backlog, keeps its connection.
 
-// isUnresponsive reports whether nothing has arrived for two of the client's ping intervals.
+// silence is a time without input.
+type silence struct {
+	// throttled is the part for which rate limits have delayed the reader. Other waits do not count,
+	// so a client that stays within its limits is never probed.
+	throttled proto.Millis
+	isProbed  bool
+}
+
+// isUnresponsive reports whether nothing has arrived during delays of two ping intervals.
 func (c *conn) isUnresponsive() bool {
-	isLate := func() bool { return c.readAt-c.backlog.arrivedAt > c.timeout*2/3 }
+	isLate := func() bool { return c.backlog.silence.throttled > c.timeout*2/3 }
 	if isLate() {
 		c.readAhead(minThrottledBacklog)
 	}
@@ -28,7 +36,7 @@ func (c *conn) isUnresponsive() bool {
 // timeout. Some clients, such as kazoo, send pings only while nothing arrives.
 func (c *conn) probe(reads *directReads) error {
 	b := &c.backlog
-	if b.isFull || b.probedAt > b.arrivedAt {
+	if b.isFull || b.silence.isProbed {
 		return nil
 	}
 	for end := c.env.Now() + c.timeout*9/20; c.readAt < end && c.isUnresponsive(); {
@@ -37,7 +45,7 @@ func (c *conn) probe(reads *directReads) error {
 		}
 	}
 	if c.isUnresponsive() {
-		b.probedAt = c.readAt
+		b.silence.isProbed = true
 		return nil
 	}
 	// The ping waits in the backlog. Without a reply, the client would give up in the next probe.

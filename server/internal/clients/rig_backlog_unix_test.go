@@ -166,3 +166,13 @@ func TestBacklogFillsAndDrainsEachTime(t *testing.T) {
 		}
 	})
 }
+
+// Each read of the backlog ends with a flush. Small reads would cost a system call per few replies.
+func TestBacklogIsDrainedInLargeReads(t *testing.T) {
+	c := &conn{established: true}
+	c.backlog.add(make([]byte, 2*busyReadBuffer))
+	require.Equal(t, busyReadBuffer, must.Get(c.receive())(t))
+	c.in = c.in[:3] // the beginning of a request
+	c.shrink()
+	require.Equal(t, busyReadBuffer-3, must.Get(c.receive())(t))
+}
