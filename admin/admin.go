@@ -125,7 +125,7 @@ func listen(
 	return &Server{
 		log:      log,
 		name:     name,
-		listener: sock.ReserveDescriptors(ln, log),
+		listener: sock.ReserveDescriptorsOnly(ln, log),
 		http:     httpserver.New(h, log, limits),
 	}, nil
 }

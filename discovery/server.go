@@ -77,7 +77,7 @@ func Open(o Options) (*Server, error) {
 			err = sock.ListenError(err, "discovery.httpPort")
 			return nil, fmt.Errorf("discovery's HTTP port: %w", err)
 		}
-		s.httpListener = sock.ReserveDescriptors(ln, o.Log)
+		s.httpListener = sock.ReserveDescriptorsOnly(ln, o.Log)
 	}
 	if o.DNS != "" {
 		if err := s.openDNS(); err != nil {

@@ -33,7 +33,14 @@ func ReserveDescriptors(l net.Listener, log *zap.Logger) net.Listener {
 // ReserveDescriptorsFunc is [ReserveDescriptors] with a function that gets each refused client.
 func ReserveDescriptorsFunc(l net.Listener, log *zap.Logger, refused func(net.Addr)) net.Listener {
 	limit := descriptorLimit()
-	return &limitedListener{l, log, refused, limit, forClients(limit)}
+	return &limitedListener{l, log, refused, limit, forClients(limit), true}
+}
+
+// ReserveDescriptorsOnly is [ReserveDescriptors] without the limit on unsent data, for ports that
+// write a response under a deadline. The kernel keeps sending after it, as to a pager.
+func ReserveDescriptorsOnly(l net.Listener, log *zap.Logger) net.Listener {
+	limit := descriptorLimit()
+	return &limitedListener{l, log, func(net.Addr) {}, limit, forClients(limit), false}
 }
 
 // forClients returns the number of descriptors from which on new clients are refused.
@@ -47,6 +54,8 @@ type limitedListener struct {
 	refused func(net.Addr)
 	limit   int64 // number of descriptors that the process may have
 	most    int64 // from this number on, clients are refused
+
+	limitsUnsent bool
 }
 
 // Accept implements [net.Listener].
@@ -57,7 +66,9 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if descriptor(c) < l.most {
-			limitUnsent(c)
+			if l.limitsUnsent {
+				limitUnsent(c)
+			}
 			return c, nil
 		}
 		_ = c.Close()
