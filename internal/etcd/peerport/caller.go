@@ -13,8 +13,8 @@ import (
 
 // reportCaller reads the first message of an election, and sends the address in it to callers if
 // there is room.
-func (p *Port) reportCaller(c net.Conn, callers chan<- quorum.PeerAddr) {
-	respond(c, http.StatusSwitchingProtocols, "")
+func (p *Port) reportCaller(c net.Conn, r *http.Request, callers chan<- quorum.PeerAddr) {
+	switchProtocols(c, r)
 	hello, err := readHello(c)
 	if err != nil || len(hello.Addrs) == 0 {
 		return

@@ -145,8 +145,11 @@ func (r request) send(ctx context.Context, t *TLS) (c net.Conn, body []byte, err
 }
 
 func (r request) exchange(c net.Conn) ([]byte, error) {
-	const format = "GET %s HTTP/1.1\r\nHost: %v\r\n%s: %s\r\n\r\n"
-	if _, err := fmt.Fprintf(c, format, r.path, r.to, clusterHeader, r.cluster); err != nil {
+	headers := fmt.Sprintf("Host: %v\r\n%s: %s\r\n", r.to, clusterHeader, r.cluster)
+	if r.wantStatus == http.StatusSwitchingProtocols {
+		headers += upgradeRequest
+	}
+	if _, err := fmt.Fprintf(c, "GET %s HTTP/1.1\r\n%s\r\n", r.path, headers); err != nil {
 		return nil, err
 	}
 	// In both protocols the side that dials sends first, so the buffer gets only the response.

@@ -192,13 +192,13 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 		p.warn(mismatch, from)
 		respond(c, http.StatusPreconditionFailed, mismatch)
 	case isCaller:
-		p.reportCaller(c, state.Callers)
+		p.reportCaller(c, r, state.Callers)
 	case state.Callers != nil:
 		respond(c, http.StatusServiceUnavailable, "")
 	case path == electionPath:
-		return p.Election.handOver(ctx, c)
+		return p.Election.handOver(ctx, c, r)
 	default:
-		return p.Quorum.handOver(ctx, c)
+		return p.Quorum.handOver(ctx, c, r)
 	}
 	return false
 }
@@ -243,7 +243,7 @@ func (p *Protocol) Listen() net.Listener {
 }
 
 // handOver passes a connection to the listener, if one is open.
-func (p *Protocol) handOver(ctx context.Context, c net.Conn) bool {
+func (p *Protocol) handOver(ctx context.Context, c net.Conn, r *http.Request) bool {
 	p.mu.Lock()
 	l := p.listener
 	p.mu.Unlock()
@@ -251,7 +251,7 @@ func (p *Protocol) handOver(ctx context.Context, c net.Conn) bool {
 		respond(c, http.StatusServiceUnavailable, "")
 		return false
 	}
-	respond(c, http.StatusSwitchingProtocols, "")
+	switchProtocols(c, r)
 	select {
 	case l.conns <- c:
 		return true
