@@ -35,6 +35,9 @@ type keyDef struct {
 	note   string
 	silent bool
 	same   string
+	// isLenient makes a malformed value a warning. It is for keys that only tune the server, and
+	// whose malformed values are common, because ZooKeeper ignores them.
+	isLenient bool
 }
 
 // property returns the full name of the key's system property, or "" if there is none.
@@ -90,14 +93,14 @@ var clientKeys = []keyDef{
 }
 
 var storageKeys = []keyDef{
-	{name: "preAllocSize", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Log.PreAlloc, math.MinInt32, 1024) }},
+	{name: "preAllocSize", scope: asProperty, isLenient: true, value: func(c *Config) value { return multipleOf(&c.Log.PreAlloc, math.MinInt32, 1024) }},
 	{name: "txnLogSizeLimitInKb", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Log.SizeLimit, math.MinInt32, 1024) }},
 	{name: "forceSync", scope: asProperty, value: func(c *Config) value { return yesNoValue{&c.Log.ForceSync, true, "writes are fsynced"} }},
 	{name: "fsync.warningthresholdms", scope: asProperty, alias: "fsync.warningthresholdms", value: func(c *Config) value { return millis(&c.Log.FsyncWarn, math.MinInt32) }},
 	{name: "zebu.slowRequestMs", scope: zebuKey, value: func(c *Config) value { return millis(&c.Log.SlowRequest, 0) }},
 	{name: "datadir.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDirs} }},
 	{name: "db.autocreate", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Log.AutoCreateDB} }},
-	{name: "snapCount", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Snapshot.Count, math.MinInt32) }},
+	{name: "snapCount", scope: asProperty, isLenient: true, value: func(c *Config) value { return intAtLeast(&c.Snapshot.Count, math.MinInt32) }},
 	{name: "snapSizeLimitInKb", scope: asProperty, value: func(c *Config) value { return multipleOf(&c.Snapshot.LogLimit, math.MinInt32, 1024) }},
 	{
 		name:  "snapshot.compression.method",

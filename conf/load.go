@@ -233,9 +233,15 @@ func (l *loader) apply() {
 		l.c.settings[d.name] = set
 		v := d.value(l.c)
 		err := v.set(l.cleanValue(d.name, v, set))
-		if errors.As(err, new(surprise)) {
+		switch {
+		case err == nil:
+		case errors.As(err, new(surprise)):
 			l.warn(set.Source, d.name, withCause(err.Error(), set.Value))
-		} else if err != nil {
+		case d.isLenient:
+			delete(l.c.settings, d.name)
+			l.warn(set.Source, d.name, withCause("is not a whole number without a unit, so the "+
+				"default of "+v.String()+" applies, as in ZooKeeper", set.Value))
+		default:
 			l.fail(set.Source, d.name, set.Value, withCause(err.Error(), set.Value))
 		}
 	}

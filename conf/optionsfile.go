@@ -32,6 +32,9 @@ func (l *loader) readOptionsFile(path string) {
 		if option, ok := strings.CutPrefix(line, "-D"); ok {
 			d := parseDefine(option)
 			l.c.props[d.name] = Setting{d.value, src}
+			if strings.TrimRight(d.value, " \t") != d.value {
+				l.warn(src, d.name, "ends with a blank, which is part of the value")
+			}
 		} else if line != "" && !strings.HasPrefix(line, "#") {
 			l.fail(src, "", "", "expected -Dname=value")
 		}
