@@ -145,6 +145,9 @@ func newBackend(fsys vfs.FS, dir string, log *zap.Logger, memTable int64) *Backe
 }
 
 func (b *Backend) open(memTable int64) (err error) {
+	if err := checkPlatform(); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(b.dir, 0o750); err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ func Check(dir string) error {
 }
 
 func readContents(dir string) (Contents, error) {
+	if err := checkPlatform(); err != nil {
+		return Contents{}, err
+	}
 	s, found, err := readState(dir)
 	if err != nil || s.clearPending {
 		return Contents{Empty: true}, err
