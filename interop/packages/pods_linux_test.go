@@ -122,7 +122,7 @@ func (cl *cluster) start(c *container, name string) *process {
 	for _, m := range spec.Mounts {
 		if c.volumes[m.Path] == "" {
 			c.volumes[m.Path] = cl.volumes[m.Name]
-			if m.Name == "data" {
+			if m.Name == "data" || m.Name == "zebu-tmp" {
 				c.volumes[m.Path] = cl.t.TempDir()
 			}
 			run(cl.t, "chown", "-R", c.user, c.volumes[m.Path])

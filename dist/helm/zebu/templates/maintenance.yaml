@@ -34,7 +34,9 @@ spec:
     - name: zebu
       command: [sleep, 365d]
       {{- include "zebu.container" . | nindent 6 }}
+        {{- if not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
         - {name: TMPDIR, value: /scratch}
+        {{- end }}
         {{- include "zebu.extraEnv" . | indent 8 }}
       {{- include "zebu.storeEnv" . | indent 6 }}
       volumeMounts: {{- include "zebu.serverMounts" . | nindent 8 }}

@@ -21,7 +21,9 @@ spec:
         {{- include "zebu.podLabels" . | indent 8 }}
       annotations:
         checksum/config: {{ include "zebu.config" . | sha256sum | quote }}
-        {{- include "zebu.strings" .Values.podAnnotations | indent 8 }}
+        {{- /* An emptyDir would otherwise keep the autoscaler from removing the pod's node. */}}
+        {{- $own := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "zebu-tmp" }}
+        {{- include "zebu.strings" (mergeOverwrite $own (.Values.podAnnotations | default dict)) | indent 8 }}
     spec:
       {{- include "zebu.pod" . | nindent 6 }}
       {{- with include "zebu.serviceAccount" . }}
@@ -46,6 +48,7 @@ spec:
                   matchLabels: {{- include "zebu.selector" . | nindent 20 }}
         {{- end }}
       volumes: {{- include "zebu.serverVolumes" . | nindent 8 }}
+        - {name: zebu-tmp, emptyDir: {}}
       containers:
         - name: zebu
           command: [bash, /chart/start.sh]
@@ -54,8 +57,12 @@ spec:
             {{- if not (include "zebu.extraEnv" . | contains (quote "ZEBU_SERVER")) }}
             - {name: ZEBU_SERVER, value: "127.0.0.1:2181"}
             {{- end }}
+            {{- if not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
+            - {name: TMPDIR, value: /zebu-tmp}
+            {{- end }}
             {{- include "zebu.extraEnv" . | indent 12 }}
           volumeMounts: {{- include "zebu.serverMounts" . | nindent 12 }}
+            - {name: zebu-tmp, mountPath: /zebu-tmp}
           lifecycle:
             preStop:
               exec: {command: [bash, /chart/stop.sh]}
