@@ -24,6 +24,9 @@ import (
 // minSilence is the time without contact that is worth a mention.
 const minSilence = 3 * election.HeartbeatInterval
 
+// sendsHeartbeats describes a server whose election connection works, unlike its quorum link.
+const sendsHeartbeats = "but sends heartbeats"
+
 // timeline is what a member remembers for its events.
 type timeline struct {
 	contacts map[proto.ServerID]*contact // only of members, because others choose their ids
@@ -35,6 +38,9 @@ type timeline struct {
 	outage  outage // the current one, or the last one
 
 	waitingSince proto.Millis // when this leader began to wait for its quorum, or 0
+	lookingSince proto.Millis // when the last role ended
+	// failedRole says why the last role ended before it served. It is "" if that is out of date.
+	failedRole string
 }
 
 // contact is when something has last arrived from another member. The times are 0 if nothing has.
@@ -96,9 +102,8 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 		text = fmt.Sprintf("no contact with server %d since startup", id)
 	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:
 		silence = now - c.packetAt
-		text = fmt.Sprintf("server %d has been unresponsive on its quorum link for %s, but sends "+
-			"heartbeats",
-			id, incident.Span(silence))
+		text = fmt.Sprintf("server %d has been unresponsive on its quorum link for %s, %s",
+			id, incident.Span(silence), sendsHeartbeats)
 	default:
 		silence = now - last
 		text = fmt.Sprintf("server %d has been unresponsive for %s", id, incident.Span(silence))
@@ -175,9 +180,13 @@ func (s *Set) recordRole(r *replica.Role) {
 		if t.serving {
 			s.beginOutage("reconfiguration", true)
 		}
+		if r.Leader != t.leader {
+			t.failedRole = ""
+		}
 		t.leader, t.lostBy, t.outage.roleAt = r.Leader, nil, s.env.Now()
 		return
 	}
+	t.lookingSince = s.env.Now()
 	if r.Err == nil {
 		return
 	}
@@ -185,6 +194,8 @@ func (s *Set) recordRole(r *replica.Role) {
 	role := s.describeRole()
 	if t.serving {
 		s.beginOutage(in.Text, in.Routine)
+	} else if !in.Routine {
+		t.failedRole = explainFailedRole(role + ": " + in.Text)
 	}
 	in.Kind, in.Text = incident.Election, role+": "+in.Text
 	s.env.Incidents.Record(in)
@@ -284,14 +295,19 @@ func (s *Set) describeMissingQuorum() (text string, longest proto.Millis) {
 	return strings.Join(parts, ", "), longest
 }
 
-// RecordService records that the member has begun to serve, if it has.
+// RecordService records that the member has begun to serve, or why it has not.
 func (s *Set) RecordService() {
 	t, now := &s.timeline, s.env.Now()
 	s.recordWait()
-	if t.serving || !s.member.Serving() {
+	if t.serving {
 		return
 	}
-	t.serving = true
+	if !s.member.Serving() {
+		s.reportJoining()
+		return
+	}
+	t.serving, t.failedRole = true, ""
+	s.env.Problems.Set(cannotJoin, "")
 	s.env.Incidents.EndOutage()
 	took := s.env.Delays.End(delay.Election, now)
 	_, epoch := s.member.Epochs()

@@ -1,0 +1,57 @@
+package links
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+)
+
+// cannotJoin is a key in env.Problems. It sorts after those of more specific problems.
+const cannotJoin = "why it does not serve"
+
+// explainFailedRole returns the problem of a member whose role has ended before it could serve.
+func explainFailedRole(event string) string {
+	if strings.Contains(event, sendsHeartbeats) {
+		return event + ". Check the MTU and the firewalls between these servers; see " +
+			"docs/troubleshooting.md#network-faults-between-members"
+	}
+	return event
+}
+
+// reportJoining tells the operator why this member does not serve, unless reportObstacle does.
+func (s *Set) reportJoining() {
+	t, text := &s.timeline, ""
+	if s.env.Now()-t.outage.since >= obstacleDelay && s.watch.obstacleSince == 0 {
+		text = cmp.Or(s.describeUnheardVoters(), t.failedRole)
+	}
+	s.env.Problems.Set(cannotJoin, text)
+}
+
+// describeUnheardVoters names the ports from which an undecided election hears nothing.
+func (s *Set) describeUnheardVoters() string {
+	isUndecided := s.role == proto.Looking && s.env.Now()-s.timeline.lookingSince >= obstacleDelay
+	if !isUndecided || !s.env.Config.Quorum.FastFailover {
+		return ""
+	}
+	var servers []string
+	port, addrs := "election", electionAddrs
+	if s.peerPort != nil {
+		port, addrs = "peer", quorumAddrs
+	}
+	config := s.member.Config()
+	for _, id := range config.Voters().IDs() {
+		if s.member.Silent(id) {
+			servers = append(servers, fmt.Sprintf("server %s (%v)",
+				incident.ServerName(id), addrs(config.Member(id))[0]))
+		}
+	}
+	if servers == nil {
+		return ""
+	}
+	return fmt.Sprintf("it has no contact with the %s port of %s. Check that each is running, "+
+		"and that no firewall blocks that port in either direction",
+		port, strings.Join(servers, " and "))
+}
