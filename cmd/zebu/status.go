@@ -14,6 +14,7 @@ server. All members are discovered and shown, unless you add --only.
   ROLE      leader, follower, observer or standalone;
             read-only: serves reads without a quorum;
             looking: electing or joining a leader, not serving clients;
+            unknown: responding, but this command lacks a certificate or credentials;
             down: not responding
   EPOCH     the leader's epoch if the server has a LAG; otherwise, and in JSON, that of its zxid
   ZXID      last transaction applied; without a leader, the last one in the log

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"zebu/internal/client/roster"
+	"zebu/internal/incident"
 	"zebu/internal/sys/sock"
 )
 
@@ -96,7 +97,8 @@ func (s *search) locateEtcd(ctx context.Context, c *contact) {
 		url = "http://" + addr
 	}
 	if url != "" && c.nearby {
-		if p := s.probeEtcdOnce(ctx, c, url); p.err != nil || p.contradicts(&c.line) {
+		p := s.probeEtcdOnce(ctx, c, url)
+		if (p.err != nil && !WantsCertificate(p.err.Error())) || p.contradicts(&c.line) {
 			return
 		}
 	}
@@ -143,6 +145,9 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	switch {
 	case c.isOtherServer(&p):
 		c.NoClient = "a different server responds at " + addr
+		if id := p.self().ID; id != c.ID {
+			c.NoClient += ", with the id " + incident.ServerName(id)
+		}
 	case p.err == nil:
 		c.Client, c.NoClient, c.probe = addr, "", p
 		if self := p.self(); self != nil && self.Announced {

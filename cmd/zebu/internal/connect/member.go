@@ -80,6 +80,13 @@ func WhyNoOthers(members []Member) string {
 	return members[i].Name() + ": " + WhyNoRoster
 }
 
+// WantsCertificate reports whether a [FailureReason] says that a server has responded, but requires
+// a client certificate, or another one.
+func WantsCertificate(reason string) bool {
+	return strings.Contains(reason, "requires a certificate") ||
+		strings.Contains(reason, "refuses our certificate")
+}
+
 // FailureReason returns a short description of why a server did not answer.
 func FailureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError

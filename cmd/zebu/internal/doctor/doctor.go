@@ -144,6 +144,7 @@ func Check(state *State) []Finding {
 		all.checkKafka(state.tree)
 		all.checkClickHouse(state.tree, state.Servers)
 	}
+	all.checkDrops(state.timeline.Entries)
 	all.checkEvents(state.timeline.Entries)
 	all.checkTimelineGaps(state)
 	all.checkAdminServers(state)

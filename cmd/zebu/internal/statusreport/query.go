@@ -115,6 +115,11 @@ func (q *Query) Run(ctx context.Context) *Report {
 	}
 	group.Wait()
 	q.addMembers(r, byHTTP)
+	for i := range r.Servers {
+		if s := &r.Servers[i]; s.Role == Down && connect.WantsCertificate(s.Reason) {
+			s.Role = Unknown
+		}
+	}
 	r.findProblems(q.Single)
 	for _, s := range r.Servers {
 		if s.Summary != nil && (r.Priorities == "" || s.Role == status.Leader) {

@@ -97,6 +97,7 @@ func (r *Report) findProblems(single bool) {
 		unseen = unseen || s.mayBeUp || s.foreign
 		r.checkServer(s)
 	}
+	r.checkIDs()
 	switch {
 	case len(leaders) == 1:
 		r.Leader = leaders[0].Address
@@ -140,12 +141,13 @@ func (r *Report) findProblems(single bool) {
 // checkServer adds the problems of one server.
 func (r *Report) checkServer(s *Server) {
 	report := r.problem
-	if s.foreign {
+	seemsUp := s.mayBeUp && r.hasQuorum() && !r.leaderLacksFollowers()
+	if s.foreign || seemsUp {
 		report = r.warn
 	}
 	switch {
-	case s.mayBeUp && r.hasQuorum() && !r.leaderLacksFollowers():
-		r.warn("%s cannot be reached from here, but may be up: %s", s.Address, s.Reason)
+	case s.Role == Down && seemsUp:
+		report("%s cannot be reached from here, but may be up: %s", s.Address, s.Reason)
 	case s.Role == status.ReadOnly:
 		report("%s is read-only: it has no quorum", s.Address)
 	case s.Role == Unknown:
@@ -153,10 +155,31 @@ func (r *Report) checkServer(s *Server) {
 	case s.Role == Looking, s.Role == Down:
 		report("%s", s.Absence())
 	}
+	if strings.Contains(s.Reason, "No quorum: ") && r.hasQuorum() {
+		report("%s cannot reach servers that have a leader: check that no firewall blocks their "+
+			"election and quorum ports, or its own", s.Address)
+	}
 	if strings.Contains(s.warning, status.KeysDiffer) ||
 		strings.Contains(s.warning, datadir.TreeDiffers) {
 		report("%s: %s", s.Address, s.warning)
 		s.warning = ""
+	}
+}
+
+// checkIDs finds servers that report the same id. Two rows with the same role in a quorum can be
+// two addresses of one server.
+func (r *Report) checkIDs() {
+	first := map[int64]Server{}
+	for _, s := range r.Servers {
+		if s.ID == nil || s.Role == Down || s.Role == Unknown {
+			continue
+		}
+		if other, seen := first[*s.ID]; !seen {
+			first[*s.ID] = s
+		} else if s.Role != other.Role || s.Role == Looking {
+			r.problem("%s and %s both have the id %d: stop the one whose myid file does not match "+
+				"its server line, and correct that file", other.Address, s.Address, *s.ID)
+		}
 	}
 }
 

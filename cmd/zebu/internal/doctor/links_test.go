@@ -1,0 +1,61 @@
+package doctor
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/incident"
+	"zebu/proto"
+)
+
+// With a wrong MTU at the leader, all members serve most of the time, but large writes fail. The
+// same fault hides the events of the other side from this command.
+func TestRepeatedDropsAreAWarning(t *testing.T) {
+	entry := func(server proto.ServerID, kind incident.Kind, text string, facts map[string]string) incident.Entry {
+		at := time.Now().Add(-50 * time.Minute)
+		return incident.Entry{Server: server, Event: incident.Event{Time: at, Kind: kind, Text: text, Facts: facts}}
+	}
+	link := func(text, peer string) incident.Entry {
+		return entry(3, incident.Link, text, map[string]string{"peer": peer})
+	}
+	rejoin := func(server proto.ServerID, epoch string) incident.Entry {
+		return entry(server, incident.Election, "now serving", map[string]string{"leader": "3", "epoch": epoch})
+	}
+	const why = "link closed: dropped server 1: server 1 has been unresponsive on its quorum link"
+	drop, back := link(why, "1"), rejoin(1, "7")
+	drop.Millis = 4000
+	old, routine, other, suspended := drop, back, drop, drop
+	other.Facts, suspended.Facts = map[string]string{"peer": "2"}, nil
+	old.Time, routine.Routine = time.Now().Add(-70*time.Minute), true
+	thrice := func(e ...incident.Entry) []incident.Entry { return slices.Repeat(e, 3) }
+	for name, c := range map[string]struct {
+		entries []incident.Entry
+		want    string
+	}{
+		"the leader's events":   {thrice(drop), "3 times within an hour, server 3 dropped server 1; the last time: " + why},
+		"the follower's events": {thrice(back), "3 times within an hour, server 1 joined leader 3 in epoch 7"},
+		"twice":                 {[]incident.Entry{drop, drop, back, back, old, routine}, ""},
+		"other followers":       {[]incident.Entry{drop, drop, other, back, back, rejoin(2, "7")}, ""},
+		"elections":             {[]incident.Entry{back, back, rejoin(1, "8")}, ""},
+		"restarts":              {thrice(link("link lost: server 1 closed the connection or exited", "1")), ""},
+		"suspensions":           {thrice(suspended), ""},
+		"lost leaders":          {thrice(entry(1, incident.Election, "lost leader 3", nil)), ""},
+	} {
+		state := &State{}
+		state.timeline.Entries = c.entries
+		warnings := slices.DeleteFunc(Check(state), func(f Finding) bool { return f.Severity == Note })
+		if c.want == "" {
+			assert.Empty(t, warnings, name)
+			continue
+		}
+		require.Len(t, warnings, 1, name)
+		assert.Equal(t, Warning, warnings[0].Severity)
+		require.Len(t, warnings[0].Details, 1, name)
+		assert.Contains(t, warnings[0].Details[0], c.want)
+		assert.Contains(t, warnings[0].Hint, "MTU")
+	}
+}
