@@ -62,7 +62,10 @@ func TestReport(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var addrs []string
-			for _, w := range c.servers {
+			for i, w := range c.servers {
+				if text, ok := w["conf"]; ok {
+					w["conf"] = strings.Replace(text, "serverId=1", fmt.Sprint("serverId=", i+1), 1)
+				}
 				addrs = append(addrs, tooltest.FakeServer(t, w))
 			}
 			out, healthy := report(t, addrs, c.json)
