@@ -2,12 +2,14 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
@@ -47,10 +49,28 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 				leader.ID()), s.problemText())
 			time.Sleep(time.Second)
 		}
+		transferLeadership(t, leader, others[0])
+		wait.Until(t, "the end of the outdated reason", func() bool { return s.problemText() == "" })
+		wait.Until(t, "the next reason", func() bool { return s.problemText() != "" })
 		repair()
 		wait.Until(t, "service", func() bool { return s.Server.Server().Serving })
 		assert.Empty(t, s.problemText())
 	})
+}
+
+// A second reason would only distract from the remedy. Without heartbeats, silence means nothing.
+func TestMemberWithoutQuorumBlamesNoPort(t *testing.T) {
+	for setting, want := range map[string]string{
+		"":                        "^No quorum: [^;]*$",
+		"zebu.fastFailover=false": "^$",
+	} {
+		memnet.Run(t, setting, func(t *testing.T) {
+			leader, a, b := startHangingEnsemble(t, setting)
+			require.NoError(t, errors.Join(b.stop(), leader.stop()))
+			time.Sleep(30 * time.Second)
+			assert.Regexp(t, want, a.problemText())
+		})
+	}
 }
 
 func TestMemberNamesBlockedElectionPort(t *testing.T) {

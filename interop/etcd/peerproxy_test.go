@@ -3,6 +3,7 @@ package etcd
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 )
 
 // A service mesh puts an HTTP proxy in front of each peer port. etcd serves there, so a cutover
@@ -30,6 +32,11 @@ func TestPeersBehindHTTPProxy(t *testing.T) {
 			m.Name, strings.TrimPrefix(m.PeerURL, "http://"), behind)
 		require.NoError(t, m.Start(zebu, "--listen-peer-urls=http://"+behind))
 	}
+	wait.Until(t, "the name of the closed port", func() bool {
+		out, _ := exec.Command(peertest.Zebu(t).Binary, "status", "--server", all[0].ClientURL).Output()
+		want := "peer port of server 2 (" + strings.TrimPrefix(all[1].PeerURL, "http://")
+		return strings.Contains(string(out), want)
+	})
 	file := filepath.Join(dir, "haproxy.cfg")
 	require.NoError(t, os.WriteFile(file, []byte(config), 0o644))
 	proxy, err := peers.StartProcess(filepath.Join(dir, "haproxy.log"), haproxy, "-db", "-f", file)
