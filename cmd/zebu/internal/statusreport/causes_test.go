@@ -15,6 +15,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
+	"zebu/internal/client/fourletter"
 	"zebu/internal/client/roster"
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/tooltest"
@@ -126,4 +127,29 @@ func TestMemberThatRequiresACertificateIsNotDown(t *testing.T) {
 	assert.True(t, r.Healthy, "%q", r.Problems)
 	require.Len(t, r.Warnings, 1)
 	assert.Contains(t, r.Warnings[0], "responds, but its state is unknown: requires a certificate: set --cert")
+}
+
+// Probes and scripts rely on the exit code. An absent member fails it unless it is known to serve,
+// or the user has asked only about another one.
+func TestWhichAbsentMembersAreProblems(t *testing.T) {
+	leader := func(synced string) Server {
+		return Server{Role: status.Leader, Monitor: fourletter.Values{"synced_followers": synced, "quorum_size": "3"}}
+	}
+	unreachable := Server{Address: "a:1", Role: Down, Reason: "timeout", mayBeUp: true}
+	foreign := Server{Address: "a:1", Role: Down, Reason: "timeout", foreign: true}
+	isDown := []string{"a:1 is down: timeout"}
+	for name, c := range map[string]struct {
+		absent, other      Server
+		problems, warnings []string
+	}{
+		"the leader has it":   {unreachable, leader("2"), nil, []string{"a:1 cannot be reached from here, but may be up: timeout"}},
+		"the leader lacks it": {unreachable, leader("1"), isDown, nil},
+		"no quorum":           {unreachable, Server{Role: Looking}, isDown, nil},
+		"not asked about":     {foreign, leader("1"), nil, isDown},
+	} {
+		r := &Report{Servers: []Server{c.absent, c.other}}
+		r.checkServer(&c.absent)
+		assert.Equal(t, c.problems, r.Problems, name)
+		assert.Equal(t, c.warnings, r.Warnings, name)
+	}
 }
