@@ -25,9 +25,10 @@ func (s *Server) problemText() string { return strings.Join(s.Server().Problems,
 // With a wrong MTU, small packets pass, and a connection hangs at its first large one.
 func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		configs, large := hangingConfigs(t, 3), bytes.Repeat([]byte("x"), 4000)
+		configs := hangingConfigs(t, 5)[:4] // that the fifth is down is not the reason
+		large := bytes.Repeat([]byte("x"), 4000)
 		var narrow zktest.Gate
-		for id := proto.ServerID(2); id <= 3; id++ {
+		for id := proto.ServerID(2); id <= 4; id++ {
 			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
 			*port = startRelay(t, *port, func(data []byte) {
 				if bytes.Contains(data, large[:1500]) {
@@ -55,6 +56,12 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 		repair()
 		wait.Until(t, "service", func() bool { return s.Server.Server().Serving })
 		assert.Empty(t, s.problemText())
+
+		narrow.Close(t)
+		c.Must(1, proto.OpSetData, zktest.Set("/", large))
+		wait.Until(t, "the next outage", func() bool { return !s.Server.Server().Serving })
+		time.Sleep(2 * time.Second)
+		assert.Empty(t, s.problemText(), "the reason of an earlier outage")
 	})
 }
 

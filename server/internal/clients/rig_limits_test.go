@@ -367,3 +367,16 @@ func TestBatchKeepsItsRoomUntilItsLastAnswer(t *testing.T) {
 		}
 	})
 }
+
+// Each request shows that the client is alive, however long the delays are in total.
+func TestSynchronousClientUnderARateIsOnlySlowed(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c := r.connect()
+		c.owe(100)
+		for range 100 {
+			c.send(getFrame(1, "/"))
+			r.pass(100)
+			c.want("after its delay", "1 OK")
+		}
+	})
+}

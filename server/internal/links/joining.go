@@ -32,8 +32,7 @@ func (s *Set) reportJoining() {
 
 // describeUnheardVoters names the ports from which an undecided election hears nothing.
 func (s *Set) describeUnheardVoters() string {
-	isUndecided := s.role == proto.Looking && s.env.Now()-s.timeline.lookingSince >= obstacleDelay
-	if !isUndecided || !s.env.Config.Quorum.FastFailover {
+	if s.role != proto.Looking || s.env.Now()-s.timeline.lookingSince < obstacleDelay {
 		return ""
 	}
 	var servers []string
