@@ -11,6 +11,7 @@ import (
 
 	"zebu/auth"
 	"zebu/backend"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
 
@@ -30,7 +31,7 @@ type keySpace struct {
 }
 
 func newKeySpace() (*keySpace, error) {
-	dir, err := os.MkdirTemp("", tempDirPattern)
+	dir, err := vfs.MkdirTemp(tempDirPattern)
 	if err != nil {
 		return nil, err
 	}

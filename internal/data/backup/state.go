@@ -11,6 +11,7 @@ import (
 	"github.com/golang/snappy"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -131,7 +132,7 @@ func (c *Client) Current(ctx context.Context, progress Progress) (*State, error)
 		return nil, err
 	}
 	d := &Dir{}
-	if d.Path, err = os.MkdirTemp("", tempDirPattern); err != nil {
+	if d.Path, err = vfs.MkdirTemp(tempDirPattern); err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(d.Path)

@@ -259,7 +259,7 @@ func (j *job) begin(ctx context.Context) (_ *Report, err error) {
 
 func (j *job) makeWorkDir() (string, error) {
 	if j.DryRun {
-		return os.MkdirTemp("", "zebu-recover-*")
+		return vfs.MkdirTemp("zebu-recover-*")
 	}
 	work := filepath.Join(j.snapDir, workName)
 	if err := vfs.RemoveAll(work); err != nil {

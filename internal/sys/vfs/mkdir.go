@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -41,4 +42,13 @@ func SyncParent(dir string) error {
 		return nil
 	}
 	return err
+}
+
+// MkdirTemp creates a directory in the system's temporary directory, which containers may lack.
+func MkdirTemp(pattern string) (string, error) {
+	dir, err := os.MkdirTemp("", pattern)
+	if err != nil {
+		return "", fmt.Errorf("%w; set TMPDIR to a writable directory", err)
+	}
+	return dir, nil
 }

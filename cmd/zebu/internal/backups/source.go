@@ -8,6 +8,7 @@ import (
 
 	"zebu/internal/data/backup"
 	"zebu/internal/data/backup/remote"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
 
@@ -58,7 +59,7 @@ func (s *Source) Download(ctx context.Context, t *backup.Target, out *Output) (s
 }
 
 func (s *Source) fetch(ctx context.Context, t backup.Target, out *Output) (url string, err error) {
-	if s.tmp, err = os.MkdirTemp("", "zebu-download-"); err != nil {
+	if s.tmp, err = vfs.MkdirTemp("zebu-download-"); err != nil {
 		return "", err
 	}
 	return s.series.Fetch(ctx, t, s.tmp, out.progress)

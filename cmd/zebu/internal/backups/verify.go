@@ -11,11 +11,12 @@ import (
 	"zebu/conf"
 	"zebu/internal/data/backup"
 	"zebu/internal/data/datadir"
+	"zebu/internal/sys/vfs"
 )
 
 // verify restores a state into a temporary directory, and reads that as a starting server does.
 func (r *Restore) verify(ctx context.Context, d *backup.Dir, state *backup.State) (err error) {
-	scratch, err := os.MkdirTemp("", "zebu-verify-")
+	scratch, err := vfs.MkdirTemp("zebu-verify-")
 	if err != nil {
 		return err
 	}
