@@ -127,7 +127,7 @@ func (e *examination) manualSteps() string {
 		"kill "+pid,
 		"while [ -e /proc/"+pid+"/exe ]; do sleep 1; done",
 		"# 3. Copy the data.")
-	for _, command := range e.copyCommands(e.Copy) {
+	for _, command := range append(e.copyCommands(e.Copy), syncCommand(e.Copy)) {
 		text += lines(shellLine(command...))
 	}
 	var addrs []string

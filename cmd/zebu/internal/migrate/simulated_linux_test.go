@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,8 +48,10 @@ type simulated struct {
 
 	active  map[string]string // the server of each unit that runs
 	enabled map[string]bool
-	broken  map[string]bool   // servers and other programs
-	loaded  map[string]string // the drop-ins as of the last reload
+	// unsynced has the earlier values of enabled, to which a power cut returns.
+	unsynced map[string]bool
+	broken   map[string]bool   // servers and other programs
+	loaded   map[string]string // the drop-ins as of the last reload
 
 	// atChange is called before and after each program that changes something, and before the
 	// lock is checked.
@@ -79,6 +82,7 @@ func newSimulated(t *testing.T) *simulated {
 		roles:    [3]status.Mode{status.Follower, status.Leader, status.Follower},
 		active:   map[string]string{oldUnit: zooKeeper},
 		enabled:  map[string]bool{oldUnit: true},
+		unsynced: map[string]bool{},
 		broken:   map[string]bool{},
 		loaded:   map[string]string{},
 		atChange: func() {},
@@ -130,6 +134,7 @@ func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
 	case args[0] == "sync" && m.syncs:
 		return linux{}.run(ctx, args...)
 	case args[0] == "sync":
+		clear(m.unsynced)
 		return "", nil
 	case args[1] == "show":
 		return m.show(name), nil
@@ -144,7 +149,7 @@ func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
 	case "daemon-reload":
 		m.reload()
 	case "enable", "disable":
-		m.enabled[name] = args[1] == "enable"
+		m.unsynced[name], m.enabled[name] = m.enabled[name], args[1] == "enable"
 	case "stop":
 		delete(m.active, name)
 	case "start":
@@ -207,6 +212,8 @@ func (m *simulated) start(name string) {
 
 func (m *simulated) reboot() {
 	clear(m.active)
+	maps.Copy(m.enabled, m.unsynced)
+	clear(m.unsynced)
 	m.reload()
 	for name, isEnabled := range m.enabled {
 		if isEnabled {

@@ -210,7 +210,24 @@ func (p *plan) copyCommands(to string) [][]string {
 			[]string{"mkdir", parent},
 			[]string{"cp", "-aH", versionDir(dir), parent})
 	}
-	return append(commands, []string{"sync", "-f", to})
+	return commands
+}
+
+func syncCommand(path string) []string { return []string{"sync", "-f", path} }
+
+// syncFiles makes what other programs have written to the file system of path durable.
+func (j *job) syncFiles(ctx context.Context, path string) error {
+	_, err := j.run(ctx, syncCommand(path)...)
+	return err
+}
+
+func (j *job) makeCopy(ctx context.Context, p *plan, to string) error {
+	for _, command := range p.copyCommands(to) {
+		if _, err := j.run(ctx, command...); err != nil {
+			return err
+		}
+	}
+	return j.syncFiles(ctx, to)
 }
 
 func (j *job) copyData(ctx context.Context, p *plan) error {
@@ -221,11 +238,9 @@ func (j *job) copyData(ctx context.Context, p *plan) error {
 	if err := vfs.RemoveAll(p.partialCopy()); err != nil {
 		return err
 	}
-	for _, command := range p.copyCommands(p.partialCopy()) {
-		if _, err := j.run(ctx, command...); err != nil {
-			_ = vfs.RemoveAll(p.partialCopy()) // it may have filled the disk that ZooKeeper needs
-			return err
-		}
+	if err := j.makeCopy(ctx, p, p.partialCopy()); err != nil {
+		_ = vfs.RemoveAll(p.partialCopy()) // it may have filled the disk that ZooKeeper needs
+		return err
 	}
 	if err := j.checkUnused(p.Dirs); err != nil {
 		return fmt.Errorf("ZooKeeper was restarted during the copy: %w", err)

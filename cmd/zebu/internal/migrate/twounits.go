@@ -36,8 +36,7 @@ func (j *job) setAtBoot(ctx context.Context, p *plan, verb, unit string) error {
 	if err := j.systemctl(ctx, verb, unit); err != nil {
 		return err
 	}
-	_, err := j.run(ctx, "sync", "-f", j.root+unitDir)
-	return err
+	return j.syncFiles(ctx, j.root+unitDir)
 }
 
 // removeSecondUnit removes zebu's condition last, when nothing wants its unit any more.
@@ -49,6 +48,10 @@ func (j *job) removeSecondUnit(ctx context.Context, p *plan) error {
 		if err := j.systemctl(ctx, "disable", p.NewUnit); err != nil {
 			return err
 		}
+	}
+	// If a power cut enabled it again, both servers would start without their conditions.
+	if err := j.syncFiles(ctx, j.root+unitDir); err != nil {
+		return err
 	}
 	paths := []string{conditionFile(p.OldUnit)}
 	if p.NewUnit != packageUnit {
