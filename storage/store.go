@@ -211,7 +211,7 @@ func (s *Store) prepareDir(dir string) error {
 		return fmt.Errorf("%s does not exist and datadir.autocreate is false: create it, or "+
 			"correct dataDir and dataLogDir", dir)
 	}
-	if err := s.createDir(dir); err != nil {
+	if err := s.createDir(dir, err == nil); err != nil {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
 	return nil
@@ -219,7 +219,7 @@ func (s *Store) prepareDir(dir string) error {
 
 // createDir creates dir unless it exists. It syncs the entries of dir, of its parent, and of all
 // further directories that it creates.
-func (s *Store) createDir(dir string) error {
+func (s *Store) createDir(dir string, exists bool) error {
 	parents := []string{filepath.Dir(dir)}
 	for isNew := true; isNew; {
 		last := parents[len(parents)-1]
@@ -227,8 +227,10 @@ func (s *Store) createDir(dir string) error {
 		_, err := s.opt.FS.Stat(filepath.Dir(last))
 		isNew = errors.Is(err, fs.ErrNotExist) && last != filepath.Dir(last)
 	}
-	if err := s.opt.FS.MkdirAll(dir); err != nil {
-		return err
+	if !exists { // a read-only file system refuses even to make an existing directory
+		if err := s.opt.FS.MkdirAll(dir); err != nil {
+			return err
+		}
 	}
 	for _, parent := range parents {
 		// If a directory may not be listed or changed, its owner has made the entry.
