@@ -110,9 +110,6 @@ func lockDir(path string) (io.Closer, error) {
 		if _, err := readDir(path); err != nil { // leave no file in a wrong directory
 			return nil, err
 		}
-		if err := vfs.SyncParent(path); err != nil { // the operator may have just created it
-			return nil, err
-		}
 		if err := createEmptyFile(name); err != nil {
 			return nil, err
 		}

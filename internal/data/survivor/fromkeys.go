@@ -48,11 +48,11 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 
 // adoptKeys gives the directory its name last, so that an incomplete one is never used.
 func adoptKeys(ctx context.Context, from, dataDir string) error {
-	parent, name := filepath.Split(dataDir)
+	parent := filepath.Dir(dataDir)
 	if err := vfs.MkdirAllDurably(vfs.Guarded, parent, dirMode); err != nil {
 		return err
 	}
-	tmp := filepath.Join(parent, "."+name+"."+rand.Text())
+	tmp := filepath.Join(parent, ".from-keys-"+rand.Text())
 	err := keysIn(tmp).Adopt(func(to string) error { return copyAll(ctx, from, to) })
 	if err == nil {
 		err = filepath.WalkDir(tmp, syncEntry)
@@ -63,7 +63,11 @@ func adoptKeys(ctx context.Context, from, dataDir string) error {
 	if err != nil {
 		return errors.Join(err, vfs.RemoveAll(tmp))
 	}
-	return vfs.SyncParent(dataDir)
+	if err := vfs.SyncParent(dataDir); err != nil {
+		// The rename comes first, because a removal can be interrupted.
+		return errors.Join(err, vfs.Guarded.Rename(dataDir, tmp), vfs.RemoveAll(tmp))
+	}
+	return nil
 }
 
 func syncEntry(path string, entry fs.DirEntry, err error) error {

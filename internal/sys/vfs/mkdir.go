@@ -9,15 +9,15 @@ import (
 	"syscall"
 )
 
-// MkdirAllDurably is [os.MkdirAll] with the checks of fsys, which is [OS] or [Guarded]. The
-// directories that it creates survive a power failure.
+// MkdirAllDurably is [os.MkdirAll] with the checks of fsys, which is [OS] or [Guarded]. The whole
+// path survives a power failure, even if the operator or an interrupted run has just created it.
 func MkdirAllDurably(fsys FS, name string, perm fs.FileMode) error {
-	var missing []string
-	for dir := filepath.Clean(name); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-			break
+	dirs, missing := []string{filepath.Clean(name)}, 1
+	for dir := filepath.Dir(dirs[0]); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		dirs = append(dirs, dir)
+		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
+			missing = len(dirs)
 		}
-		missing = append(missing, dir)
 	}
 	mkdirAll := os.MkdirAll
 	if fsys == Guarded {
@@ -26,8 +26,9 @@ func MkdirAllDurably(fsys FS, name string, perm fs.FileMode) error {
 	if err := mkdirAll(name, perm); err != nil {
 		return err
 	}
-	for _, dir := range missing {
-		if err := SyncParent(dir); err != nil {
+	for i, dir := range dirs {
+		// The others may be on file systems that have nothing to do with the data.
+		if err := SyncParent(dir); err != nil && i < missing {
 			return err
 		}
 	}
