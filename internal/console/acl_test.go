@@ -64,7 +64,8 @@ func TestEachCallNeedsItsPermission(t *testing.T) {
 		}
 	}
 	f.want(asOwner, "session", session, 200, "(owner)")
-	f.want(headers{"Origin": "http://other.test"}, "session", session, 200, "!(owner)")
+	f.want(headers{"Origin": "http://other.test"}, "session", session, 200, "!(owner)",
+		"Only this server's clients")
 }
 
 // A user who removes their name from the ACL of / can be locked out as anonymous.

@@ -121,6 +121,8 @@ func (f *mutationFinder) changeCall(call *ast.CallExpr) {
 	case callee == nil:
 	case f.isFsync(call):
 		f.addPart(Fsync, call, call.Fun, "is dropped", drop)
+	case refusalName.MatchString(callee.Name()):
+		f.addPart(Permission, call, call.Fun, "never refuses", drop)
 	case isPermissionCheck(callee):
 		f.weakenCheck(call, callee.Name())
 	case signature.Results().Len() == 1 && returnsError(signature) && !f.dropped[call]:

@@ -13,15 +13,22 @@ import (
 // such a name, and so is each call of a wrapper.
 
 var (
-	fsyncName = regexp.MustCompile(`^([sS]ync(Dir|File|Files|Logs|Mark|Parent)?|Fsync|Fdatasync)$`)
+	fsyncName = regexp.MustCompile(`^([sS]ync([A-Z].*)?|Fsync|Fdatasync)$`)
 	checkName = regexp.MustCompile(`^([pP]ermits?([A-Z].*)?|.*Permitted|[aA]uthorize([A-Z].*)?|` +
-		`[mM]ay(Read|ReadAll|ReadTxn|ChangeAll|WriteConfig|Call)|(Subject)?Allowed|HasRole)$`)
+		`[mM]ay(Read|ReadAll|ReadTxn|ChangeAll|WriteConfig|Call|MoveLeader)|(Subject)?Allowed|` +
+		`HasRole|RosterIsPublic)$`)
+	// refusalName matches the checks that refuse if they are true.
+	refusalName = regexp.MustCompile(`^(isFromOtherSite|LacksScheme)$`)
 	// checksIn has the further names of checks in single packages.
 	checksIn = map[string]*regexp.Regexp{
-		"zebu/admin":                 regexp.MustCompile(`^checkAccess$`),
-		"zebu/auth":                  regexp.MustCompile(`^check(Put|Delete|Txn|Op|Lease.*|Request)?$`),
-		"zebu/internal/access/guard": regexp.MustCompile(`^(Admit|admitTo.*|Decide|check.*)$`),
-		"zebu/znode":                 regexp.MustCompile(`^checkOrders$`),
+		"zebu/admin":                   regexp.MustCompile(`^checkAccess$`),
+		"zebu/auth":                    regexp.MustCompile(`^check(Put|Delete|Txn|Op|Lease.*|Request)?$`),
+		"zebu/internal/access/guard":   regexp.MustCompile(`^(Admit|admitTo.*|Decide|check.*)$`),
+		"zebu/gateway":                 regexp.MustCompile(`^checkCallOrigin$`),
+		"zebu/internal/etcd/peerport":  regexp.MustCompile(`^checkPeer$`),
+		"zebu/server/internal/clients": regexp.MustCompile(`^allowedWithoutAuth$`),
+		"zebu/status":                  regexp.MustCompile(`^Allows$`),
+		"zebu/znode":                   regexp.MustCompile(`^checkOrders$`),
 	}
 )
 
@@ -31,9 +38,11 @@ func (f *mutationFinder) isFsync(e ast.Expr) bool {
 		return false
 	}
 	from := packageOf(callee)
+	hasContext := strings.Contains(signature.Params().String(), "context.Context")
 	isZooKeepersSync := from == "github.com/go-zookeeper/zk" ||
-		strings.Contains(signature.Params().String(), "context.Context")
-	return !isZooKeepersSync && from != "go.uber.org/zap"
+		(hasContext && strings.EqualFold(callee.Name(), "sync"))
+	isAdvice := callee.Name() == "syncFileRange"
+	return !isZooKeepersSync && !isAdvice && from != "go.uber.org/zap"
 }
 
 func isPermissionCheck(callee types.Object) bool {

@@ -177,4 +177,13 @@ func TestCertificates(t *testing.T) {
 	c.Write(hello.Append(nil))
 	got := <-callers
 	assert.Equal(t, "other.example", got.Host)
+
+	// It would then connect to the caller, so a caller cannot name a host that is not its own.
+	c = must.Get(New(1, unknown, zap.NewNop()).Election.Dial(t.Context(), "tcp",
+		electionAddress(addr)))(t)
+	defer c.Close()
+	hello.Addrs[0].Host = "third.example"
+	c.Write(hello.Append(nil))
+	_, _ = io.Copy(io.Discard, c) // until the member has decided
+	assert.Empty(t, callers)
 }

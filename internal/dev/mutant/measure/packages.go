@@ -123,6 +123,9 @@ func (t *trial) runTests(tests []*test, jobs int) error {
 	}
 	slices.SortFunc(tests, func(a, b *test) int { return cmp.Compare(a.took, b.took) })
 	for _, test := range tests {
+		if test.took == 0 {
+			t.leftOut = append(t.leftOut, test.dir+" "+test.name)
+		}
 		group := slices.DeleteFunc(t.open(t.tried), func(i int) bool { return !test.reaches[i] })
 		running.Go(func() error {
 			t.try(test.dir+" "+test.name, test.runMutated, group)

@@ -27,7 +27,7 @@ type builder struct {
 type test struct {
 	dir, name string
 	build     *builder
-	took      time.Duration // without a mutation
+	took      time.Duration // without a mutation; 0 if it fails
 	reaches   map[int]bool  // nothing, if it fails without a mutation
 }
 

@@ -14,6 +14,7 @@ type trial struct {
 	mutations []mutant.Mutation
 	tried     []int
 	out       io.Writer
+	leftOut   []string // the tests that fail without a mutation
 
 	mu       sync.Mutex
 	found    map[int]bool
@@ -107,6 +108,9 @@ func (t *trial) report() int {
 			result = fmt.Sprintf("SURVIVES %d tests", t.survived[i])
 		}
 		fmt.Fprintf(t.out, "%s: %s\n", describe(i, t.mutations[i]), result)
+	}
+	for _, name := range t.leftOut {
+		fmt.Fprintf(t.out, "Left out, because it fails without a mutation: %s\n", name)
 	}
 	fmt.Fprintf(t.out, "Found %d of %d mutations.\n", len(t.tried)-len(open), len(t.tried))
 	return len(open)
