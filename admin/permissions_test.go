@@ -142,3 +142,10 @@ func TestPositionNeedsThePermissionOfABackup(t *testing.T) {
 	err := g.server.SendPosition(t.Context(), refused, backup.NewWriter(io.Discard))
 	assert.ErrorIs(t, err, backup.ErrDenied)
 }
+
+func TestAuthorizeAppliesEnforceAuth(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"} })
+	//nolint:staticcheck // programs may still call it
+	_, err := g.server.Authorize("digest", []byte("test:test"), netip.Addr{}, "")
+	assert.ErrorIs(t, err, proto.ErrSessionClosedRequireSASL)
+}

@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -43,4 +44,18 @@ func TestZxidHasAReportOnlyWithoutALeader(t *testing.T) {
 	assert.NotNil(t, roster.ParseRecoveryReport(run(t, report, roster.ReportWord(true))))
 	f.Now.Serving = false
 	assert.NotNil(t, roster.ParseRecoveryReport(run(t, report, roster.ReportWord(false))))
+}
+
+type protectedMembers struct{ withoutClientPort }
+
+func (protectedMembers) RosterIsPublic() bool { return false }
+
+// The members are shown only if a client without credentials could get them in another way.
+func TestProtectedRosterNeedsTheWhitelist(t *testing.T) {
+	f := statustest.New()
+	for whitelisted, isShown := range map[string]bool{"ruok": false, "conf": true} {
+		report := f.Report(whitelisted)
+		report.Source = protectedMembers{withoutClientPort{f}}
+		assert.Equal(t, isShown, json.Valid([]byte(run(t, report, roster.Word))), whitelisted)
+	}
 }
