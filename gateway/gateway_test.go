@@ -36,6 +36,7 @@ func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	s := &server{}
 	s.checkBudgetsAtEnd(t)
 	s.Server, s.node, s.addr = gatewaytest.Serve(t, nodes, o)
+	s.UseAdmission()
 	return s
 }
 
@@ -54,6 +55,7 @@ func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	o.Node, o.Log = node, zap.NewNop()
 	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
+	s.UseAdmission()
 	s.checkBudgetsAtEnd(t)
 	var l net.Listener
 	l, s.inside = gateway.ListenInside()

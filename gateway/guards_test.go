@@ -277,7 +277,8 @@ var guards = map[string]func(*guardRig){
 		writer := <-node.writers
 		g.expect(c, "KV/Range", prefixOf("b"), 1_900_000)
 		time.Sleep(time.Second)
-		g.turns.TryWrite(new(admission.Client), 16<<20) // fills the window
+		filler, _ := g.turns.TryWrite(new(admission.Client), 16<<20) // fills the window
+		g.t.Cleanup(func() { g.turns.EndWrite(filler, false) })
 		g.calls.Go(func() {
 			ctx, cancel := context.WithTimeout(g.t.Context(), 7*time.Second)
 			defer cancel()

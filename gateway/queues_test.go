@@ -62,7 +62,8 @@ func TestConnectionIsNotReadWhileManyOfItsWritesWait(t *testing.T) {
 				return errorOf(kv.Range(t.Context(), &pb.RangeRequest{Key: key}))
 			})
 		}
-		node.turns.TryWrite(new(admission.Client), 16<<20) // fills the window
+		filler, _ := node.turns.TryWrite(new(admission.Client), 16<<20) // fills the window
+		defer node.turns.EndWrite(filler, false)
 		for _, waiting := range []int64{16 << 20, 16<<20 + 1, 16<<20 + 1} {
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() { _, _ = node.turns.AwaitWrite(ctx, client, waiting) }()
