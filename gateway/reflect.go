@@ -56,7 +56,7 @@ func describe() *protoregistry.Files {
 	imports := map[string]string{} // from the base name of a file to its name in imports
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
 		file := protodesc.ToFileDescriptorProto(f)
-		describeRangeStream(file)
+		addRangeStreamDescriptor(file)
 		set.File = append(set.File, file)
 		for _, name := range file.Dependency {
 			if strings.HasPrefix(name, "etcd/") {

@@ -33,8 +33,8 @@ var (
 
 const (
 	refusalPause = 50 * time.Millisecond
-	// minGoClientWait makes the attempts of the Go client last longer than etcd's timeout.
-	minGoClientWait = 100 * time.Millisecond
+	// minGoClientPatience makes the attempts of the Go client last longer than etcd's timeout.
+	minGoClientPatience = 100 * time.Millisecond
 	// goClientShare makes them last until its deadline: each gets this part of the remaining time.
 	goClientShare = 20
 )
@@ -57,7 +57,7 @@ func (s *Server) retryRefused(ctx context.Context, attempt func() error) error {
 	}
 	limit, lastError := s.RequestTimeout, rpctypes.ErrGRPCTimeout
 	if isGoClient(ctx) {
-		limit, lastError = s.goClientWait(ctx, method), errTryElsewhere
+		limit, lastError = s.goClientPatience(ctx, method), errTryElsewhere
 	}
 	for time.Since(processStart)-began < limit {
 		select {
@@ -83,18 +83,19 @@ func isGoClient(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey)) > 0
 }
 
-// goClientWait returns how long a refused call of the Go client waits. A longer wait makes its
-// attempts last longer, but delays the one at the next endpoint.
-func (s *Server) goClientWait(ctx context.Context, method string) time.Duration {
+// goClientPatience returns how long a call of the Go client waits for this server to recover before
+// it is refused. A longer wait makes the client's attempts last longer, but delays the one at the
+// next endpoint.
+func (s *Server) goClientPatience(ctx context.Context, method string) time.Duration {
 	switch method {
 	case "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Watch/Watch":
-		return minGoClientWait // the client opens them again without a limit
+		return minGoClientPatience // the client opens them again without a limit
 	}
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return s.RequestTimeout
 	}
-	return min(max(time.Until(deadline)/goClientShare, minGoClientWait), s.RequestTimeout)
+	return min(max(time.Until(deadline)/goClientShare, minGoClientPatience), s.RequestTimeout)
 }
 
 // callBounded is retryRefused for an attempt that has no timeout of its own.

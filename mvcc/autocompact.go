@@ -46,7 +46,7 @@ func (a *AutoCompact) Tick(now proto.Millis, revision, compacted int64) int64 {
 	}
 	if a.keep > 0 {
 		a.next = now + revisionInterval
-		return ifNewer(revision-a.keep, compacted)
+		return uncompactedOrZero(revision-a.keep, compacted)
 	}
 	interval := min(a.period, maxPeriodicInterval)
 	sampling := max(1, interval/samplesPerInterval)
@@ -58,7 +58,7 @@ func (a *AutoCompact) Tick(now proto.Millis, revision, compacted int64) int64 {
 	if a.proposed != 0 && a.proposed <= compacted {
 		a.proposed, a.due = 0, a.at+interval
 	}
-	rev := ifNewer(a.samples[0], compacted)
+	rev := uncompactedOrZero(a.samples[0], compacted)
 	if now < a.due || rev == 0 {
 		return 0
 	}
@@ -66,8 +66,8 @@ func (a *AutoCompact) Tick(now proto.Millis, revision, compacted int64) int64 {
 	return rev
 }
 
-// ifNewer returns rev if a compaction at rev has an effect, otherwise 0.
-func ifNewer(rev, compacted int64) int64 {
+// uncompactedOrZero returns rev if a compaction at rev has an effect, otherwise 0.
+func uncompactedOrZero(rev, compacted int64) int64 {
 	if rev <= max(0, compacted) {
 		return 0
 	}

@@ -188,7 +188,7 @@ func (p *prevCache) bytesToRead(e *mvccpb.Event) int {
 
 // withPrevious returns the events with their previous values.
 func (p *prevCache) withPrevious(events []*mvccpb.Event) ([]*mvccpb.Event, error) {
-	if s, ok := p.previous.(*Store); ok && len(events) >= minScan {
+	if s, ok := p.previous.(*Store); ok && len(events) >= minScanChanges {
 		return p.readInBulk(s, events)
 	}
 	complete := make([]*mvccpb.Event, len(events))

@@ -178,8 +178,8 @@ func TestPartsReadValuesTogether(t *testing.T) {
 		}
 		got = append(got, part.Kvs...)
 	}
-	if !reflect.DeepEqual(got, want.Kvs) || storage.gets >= minScan {
+	if !reflect.DeepEqual(got, want.Kvs) || storage.gets >= minScanChanges {
 		t.Errorf("%d of %d keys, with %d single lookups; want all, with fewer than %d",
-			len(got), len(want.Kvs), storage.gets, minScan)
+			len(got), len(want.Kvs), storage.gets, minScanChanges)
 	}
 }

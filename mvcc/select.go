@@ -9,7 +9,7 @@ package mvcc
 const stepKeys = 16 << 10
 
 // WithStore calls step with the read lock held and returns its error, or fails without calling it.
-// The Store may be another one each time.
+// A snapshot from the leader can replace the Store between two steps; the selection then restarts.
 type WithStore func(step func(*Store) error) error
 
 // walk is how far a selection has got.
