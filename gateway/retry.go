@@ -21,7 +21,8 @@ import (
 //     short loss of the quorum is over.
 //
 // So the gateway repeats refused calls until the request timeout. Only etcd's Go client is sent
-// away earlier, because it makes 100 attempts, each at its next endpoint.
+// away earlier, because it makes 100 attempts, each at its next endpoint. It makes only one for
+// RangeStream.
 
 var (
 	// errTryElsewhere is the refusal of a [Node]. After this text, etcd's Go client repeats even a
@@ -56,7 +57,7 @@ func (s *Server) retryRefused(ctx context.Context, attempt func() error) error {
 		return err
 	}
 	limit, lastError := s.RequestTimeout, rpctypes.ErrGRPCTimeout
-	if isGoClient(ctx) {
+	if isGoClient(ctx) && method != rangeStreamMethod {
 		limit, lastError = s.goClientPatience(ctx, method), errTryElsewhere
 	}
 	for time.Since(processStart)-began < limit {

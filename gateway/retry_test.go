@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -128,6 +129,25 @@ func TestGoClientIsSentElsewhere(t *testing.T) {
 	if _, err := kv.Put(ctx, &pb.PutRequest{Key: key}); err != nil {
 		t.Errorf("put without a deadline: got %v, want a result", err)
 	}
+}
+
+// The Go client never repeats a RangeStream, so an early refusal would fail its list.
+func TestRangeStreamOfTheGoClientOutlastsRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &cutOffNode{Node: newNode(t, gatewaytest.Options{})}
+		conn := startInside(t, node, gateway.Options{}).dial(t)
+		ctx := metadata.AppendToOutgoingContext(testContext(t),
+			rpctypes.MetadataClientAPIVersionKey, "3.7")
+		list := func() error {
+			return receive(must.Get(open(ctx, conn, "KV/RangeStream", prefixOf("k")))(t), 1)
+		}
+		node.refusals.Store(100) // 5 s
+		assert.NoError(t, list())
+		node.refusals.Store(1 << 40)
+		began := time.Now()
+		assert.ErrorIs(t, list(), rpctypes.ErrGRPCTimeout)
+		assert.Equal(t, gateway.DefaultRequestTimeout, time.Since(began))
+	})
 }
 
 func TestHealthChecksDoNotOutlastRefusals(t *testing.T) {
