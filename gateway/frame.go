@@ -2,106 +2,160 @@ package gateway
 
 import (
 	"encoding/binary"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"unsafe"
-	"weak"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/mem"
+
+	"zebu/internal/optional"
 )
 
 // frame is a WatchResponse whose events may be encoded already. The events are the last field, so
 // their bytes can be appended to those of the other fields.
 type frame struct {
 	head   *pb.WatchResponse // without events
-	events []*mvccpb.Event
-	shared *encodings
+	events *encoding
 }
 
 func (f *frame) buffers() (mem.BufferSlice, error) {
+	e := f.events
+	e.once.Do(e.encode)
+	if e.err != nil {
+		return nil, e.err
+	}
 	head, err := marshal(f.head)
-	if err != nil || len(f.events) == 0 {
-		return mem.BufferSlice{head}, err
-	}
-	events, err := f.shared.encode(f.events)
-	return mem.BufferSlice{head, mem.SliceBuffer(events)}, err
+	return slices.Concat(mem.BufferSlice{head}, e.pieces), err
 }
 
-// eventsTag is the tag of an event in a WatchResponse: field 11, with a length.
-const eventsTag = 11<<3 | 2
-
-func encodeEvents(events []*mvccpb.Event) ([]byte, error) {
-	size := 0
-	for _, e := range events {
-		size += e.Size() + 1 + binary.MaxVarintLen32
-	}
-	b := make([]byte, 0, size)
-	for _, e := range events {
-		n := e.Size()
-		b = append(b, eventsTag)
-		b = binary.AppendUvarint(b, uint64(n))
-		at := len(b)
-		b = b[:at+n]
-		if _, err := e.MarshalToSizedBuffer(b[at:]); err != nil {
-			return nil, err
-		}
-	}
-	return b, nil
-}
-
+// The protobuf tags of the fields that encode writes itself.
 const (
-	encodedSlots = 64
-	maxEncoded   = 64 << 10 // largest size of the encoded events in a slot
+	eventsTag = 11<<3 | 2 // of a WatchResponse
+	typeTag   = 1 << 3    // of an Event
+	kvTag     = 2<<3 | 2
+	prevKVTag = 3<<3 | 2
+	valueTag  = 5<<3 | 2 // of a KeyValue
 )
 
-// encodings caches the encoded bytes of recent slices of events. Thus events for many watches are
-// encoded only once, or a few times if several streams need them at the same time. The cache holds
-// at most encodedSlots*maxEncoded bytes. It does not keep a larger encoding, but finds it while it
-// is being sent.
-type encodings struct {
-	slots [encodedSlots]atomic.Pointer[encoding]
-	large [encodedSlots]atomic.Pointer[weakEncoding]
-}
-
-// weakEncoding is an encoding that keeps neither its events nor its bytes in memory.
-type weakEncoding struct {
-	events      weak.Pointer[*mvccpb.Event]
-	bytes       weak.Pointer[byte]
-	count, size int
-}
-
-// encoding also keeps a reference to the events. So no other slice can get their address while the
-// entry exists.
+// encoding has the encoded bytes of a slice of events. Large values are not copied, so all messages
+// with a value share its memory. It keeps a reference to the events, so no other slice can get their
+// address while it exists.
 type encoding struct {
 	events []*mvccpb.Event
-	bytes  []byte
+	users  int // guarded by [encodings.mu]
+
+	once   sync.Once // guards the fields below
+	pieces mem.BufferSlice
+	last   []byte // the piece that is being written
+	err    error
 }
 
-// encode returns the encoded bytes of events. The slice must not be empty and must not change
-// afterwards.
-func (e *encodings) encode(events []*mvccpb.Event) ([]byte, error) {
-	first := &events[0]
-	address := uintptr(unsafe.Pointer(first))
-	i := (address>>3 ^ address>>9) % encodedSlots
-	slot := &e.slots[i]
-	known := slot.Load()
-	if known != nil && &known.events[0] == first && len(known.events) == len(events) {
-		return known.bytes, nil
-	}
-	if w := e.large[i].Load(); w != nil && w.count == len(events) && w.events.Value() == first {
-		if start := w.bytes.Value(); start != nil {
-			return unsafe.Slice(start, w.size), nil
+func isLargeValue(kv *mvccpb.KeyValue) bool {
+	return kv != nil && len(kv.Value) >= optional.LargeWatchValue
+}
+
+func (e *encoding) encode() {
+	copied := 0
+	for _, event := range e.events {
+		copied += 1 + binary.MaxVarintLen32 + event.Size()
+		for _, kv := range [...]*mvccpb.KeyValue{event.Kv, event.PrevKv} {
+			if isLargeValue(kv) {
+				copied -= len(kv.Value)
+			}
 		}
 	}
-	b, err := encodeEvents(events)
-	if err != nil {
-		return nil, err
+	e.last = make([]byte, 0, copied)
+	for _, event := range e.events {
+		e.addVarint(eventsTag, event.Size())
+		if event.Type != mvccpb.PUT {
+			e.addVarint(typeTag, int(event.Type))
+		}
+		e.addKeyValue(kvTag, event.Kv)
+		e.addKeyValue(prevKVTag, event.PrevKv)
 	}
-	if len(b) <= maxEncoded {
-		slot.Store(&encoding{events, b})
-	} else {
-		e.large[i].Store(&weakEncoding{weak.Make(first), weak.Make(&b[0]), len(events), len(b)})
+	e.pieces = append(e.pieces, mem.SliceBuffer(e.last))
+}
+
+func (e *encoding) addVarint(tag byte, n int) {
+	e.last = binary.AppendUvarint(append(e.last, tag), uint64(n))
+}
+
+func (e *encoding) addKeyValue(tag byte, kv *mvccpb.KeyValue) {
+	if kv == nil {
+		return
 	}
-	return b, nil
+	e.addVarint(tag, kv.Size())
+	if !isLargeValue(kv) {
+		e.addFields(kv)
+		return
+	}
+	before := *kv
+	before.Value, before.Lease, before.XXX_unrecognized = nil, 0, nil
+	e.addFields(&before)
+	e.addVarint(valueTag, len(kv.Value))
+	e.pieces = append(e.pieces, mem.SliceBuffer(e.last), mem.SliceBuffer(kv.Value))
+	e.last = e.last[len(e.last):]
+	e.addFields(&mvccpb.KeyValue{Lease: kv.Lease, XXX_unrecognized: kv.XXX_unrecognized})
+}
+
+func (e *encoding) addFields(kv *mvccpb.KeyValue) {
+	e.last = e.last[:len(e.last)+kv.Size()]
+	if _, err := kv.MarshalToSizedBuffer(e.last); err != nil { // it fills the end
+		e.err = err
+	}
+}
+
+// encodedSlots is the number of small encodings that are cached.
+const encodedSlots = 64
+
+// encodings lets the messages with the same slice of events share one encoding. The slices must not
+// be empty, and must not change afterwards.
+type encodings struct {
+	small [encodedSlots]atomic.Pointer[encoding]
+
+	mu    sync.Mutex
+	large map[sliceID]*encoding // those that are being sent
+}
+
+type sliceID struct {
+	first **mvccpb.Event
+	count int
+}
+
+func idOf(events []*mvccpb.Event) sliceID { return sliceID{&events[0], len(events)} }
+
+// ofSmall returns an encoding from the cache, or adds one.
+func (e *encodings) ofSmall(events []*mvccpb.Event) *encoding {
+	address := uintptr(unsafe.Pointer(&events[0]))
+	slot := &e.small[(address>>3^address>>9)%encodedSlots]
+	known := slot.Load()
+	if known == nil || idOf(known.events) != idOf(events) {
+		known = &encoding{events: events}
+		slot.Store(known)
+	}
+	return known
+}
+
+// ofLarge returns an encoding that is shared until all its users have called release.
+func (e *encodings) ofLarge(events []*mvccpb.Event) (_ *encoding, release func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	id := idOf(events)
+	known := e.large[id]
+	if known == nil {
+		known = &encoding{events: events}
+		e.large[id] = known
+	}
+	known.users++
+	return known, func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		known.users--
+		if known.users == 0 {
+			delete(e.large, id)
+		}
+	}
 }

@@ -1,15 +1,15 @@
 package gateway
 
 import (
-	"bytes"
-	"runtime"
 	"strings"
 	"testing"
-	"weak"
 
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"zebu/internal/dev/must"
+	"zebu/internal/optional"
 )
 
 func events(n, size int) []*mvccpb.Event {
@@ -23,59 +23,58 @@ func events(n, size int) []*mvccpb.Event {
 // TestFrame checks that a message with events that are encoded already has the same bytes as a
 // normal one.
 func TestFrame(t *testing.T) {
-	var shared encodings
-	for _, list := range [][]*mvccpb.Event{nil, events(1, 0), events(3, 100), events(2, 100000), {{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("k")}}}} {
+	kv := func(size int) *mvccpb.KeyValue {
+		return &mvccpb.KeyValue{Key: []byte("k"), CreateRevision: 1, ModRevision: 2, Version: 3, Value: make([]byte, size), Lease: -4}
+	}
+	const large = optional.LargeWatchValue
+	for _, list := range [][]*mvccpb.Event{
+		events(1, 0), events(3, 100), events(2, 100000),
+		{{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("k")}, PrevKv: kv(large)}},
+		{{Kv: kv(large), PrevKv: kv(large - 1)}, {Kv: kv(large - 1), PrevKv: kv(large)}},
+	} {
 		head := pb.WatchResponse{Header: &pb.ResponseHeader{ClusterId: 1, Revision: 7}, WatchId: -1, CancelReason: "reason", Fragment: true}
 		whole := head
 		whole.Events = list
-		want, err := whole.Marshal()
-		require.NoError(t, err)
-		f := &frame{head: &head, events: list, shared: &shared}
-		got, err := codec{}.Marshal(f)
-		if err != nil || !bytes.Equal(got.Materialize(), want) {
-			t.Errorf("%d events: %x instead of %x, %v", len(list), got.Materialize(), want, err)
-		}
+		got := must.Get(codec{}.Marshal(&frame{&head, &encoding{events: list}}))(t)
+		require.Equal(t, must.Get(whole.Marshal())(t), got.Materialize())
 	}
 }
 
+// The node counts a large value once, however many messages have it.
+func TestFrameCopiesNoLargeValues(t *testing.T) {
+	list := events(2, optional.LargeWatchValue)
+	list[1].PrevKv = list[0].Kv
+	pieces := must.Get(codec{}.Marshal(&frame{&pb.WatchResponse{}, &encoding{events: list}}))(t)
+	require.Len(t, pieces, 8)
+	for i, kv := range []*mvccpb.KeyValue{list[0].Kv, list[1].Kv, list[1].PrevKv} {
+		require.Same(t, &kv.Value[0], &pieces[2+2*i].ReadOnlyData()[0])
+	}
+	require.Less(t, cap(pieces[1].ReadOnlyData()), 100, "bytes for the rest")
+}
+
 // TestEncodings checks that shared events are encoded only once, and that the cache never returns
-// the bytes of other events.
+// the encoding of other events.
 func TestEncodings(t *testing.T) {
-	var shared encodings
-	encode := func(list []*mvccpb.Event) []byte {
-		b, err := shared.encode(list)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return b
-	}
+	shared := encodings{large: map[sliceID]*encoding{}}
 	list := events(3, 10)
-	first := encode(list)
-	if again := encode(list); &again[0] != &first[0] {
-		t.Error("encoded twice")
+	first := shared.ofSmall(list)
+	require.Same(t, first, shared.ofSmall(list))
+	require.Len(t, shared.ofSmall(list[:2]).events, 2)
+	for range 2 * encodedSlots {
+		other := events(3, 10)
+		require.Same(t, other[0], shared.ofSmall(other).events[0])
 	}
-	if part := encode(list[:2]); len(part) >= len(first) {
-		t.Error("two events have the encoding of all three")
-	}
-	if allocs := testing.AllocsPerRun(100, func() { _, _ = shared.encode(list[:2]) }); allocs != 0 {
-		t.Errorf("%v allocations, want none", allocs)
-	}
-	other := events(3, 10)
-	if b := encode(other); !bytes.Equal(b, first) || &b[0] == &first[0] {
-		t.Error("other events have a wrong or a shared encoding")
-	}
-	large := events(2, maxEncoded)
-	one := encode(large)
-	runtime.GC()
-	if two := encode(large); &one[0] != &two[0] || len(one) != len(two) {
-		t.Error("a large encoding that is being sent is not shared")
-	}
-	sent := weak.Make(&one[0])
-	runtime.GC()
-	if sent.Value() != nil {
-		t.Error("a large encoding is cached")
-	}
-	if all, part := encode(large), encode(large[:1]); len(part) >= len(all) {
-		t.Error("one large event has the encoding of both")
-	}
+
+	first, releaseFirst := shared.ofLarge(list)
+	second, releaseSecond := shared.ofLarge(list)
+	releaseFirst()
+	third, releaseThird := shared.ofLarge(list)
+	part, releasePart := shared.ofLarge(list[:2])
+	require.Same(t, first, second)
+	require.Same(t, first, third)
+	require.Len(t, part.events, 2)
+	releaseSecond()
+	releaseThird()
+	releasePart()
+	require.Empty(t, shared.large, "encodings that nobody sends")
 }

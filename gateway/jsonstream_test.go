@@ -68,7 +68,7 @@ func TestOnlyAStalledJSONReaderIsDisconnected(t *testing.T) {
 			for i := range 3 {
 				must.Get(c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("v", size)))(t)
 			}
-			conn := s.postRaw(t, "/v3/watch", `{"create_request": {"key": "azA=", "start_revision": 1}}`)
+			conn := s.postRaw(t, "/v3/kv/range", `{"key": "azA="}`)
 			_, err := io.CopyN(io.Discard, conn, 4<<10)
 			require.NoError(t, err)
 			waiting := make(chan error, 1)

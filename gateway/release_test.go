@@ -117,6 +117,9 @@ func TestLargeCallsReleaseTheirBudgets(t *testing.T) {
 	} {
 		outcomes := "success, refusal, cancellation while waiting, cancellation while sending, " + kind.outcomes
 		for outcome := range strings.SplitSeq(strings.TrimSuffix(outcomes, ", "), ", ") {
+			if kind.name == "watch" && outcome == "refusal" {
+				continue // a watch takes nothing from these budgets
+			}
 			t.Run(kind.name+"/"+outcome, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					testRelease(t, count, kind.method, kind.request, outcome)

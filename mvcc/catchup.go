@@ -12,6 +12,7 @@ const (
 	maxRoundRevisions = 1000     // revisions
 	maxRoundWork      = 64 << 10 // revisions, or recent events, times watches
 	maxRoundBytes     = 4 << 20  // bytes of values, and again of previous values
+	minRoundBytes     = 64 << 10 // the same, while memory is short
 )
 
 // maxFinishBytes limits the previous values that one FinishCatchUp reads.
@@ -25,6 +26,7 @@ type CatchUp struct {
 	completed int // the number of backlogs that need no more previous values
 	history   []Changes
 	isRead    bool
+	limit     int // bytes of values, and again of each backlog's previous values
 	prev      prevCache
 	prevBytes int64 // the size of the previous values that have been read
 }
@@ -94,6 +96,8 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		from = min(from, w.next)
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
+	job.backlogs = backlogsOf(job.watchers)
+	job.limit = h.roundBytes(job.backlogs)
 	job.selectHistory(s, from, min(from+revisions-1, h.revision))
 	// If this call has skipped watches and has synced or ended others, the next call can serve the
 	// skipped ones. So this call returns a round even if it is empty, and the caller calls again.
@@ -101,8 +105,13 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	if job.from > job.to && !hasMore {
 		return out, nil, nil
 	}
-	job.backlogs = backlogsOf(job.watchers)
 	return out, job, nil
+}
+
+// roundBytes returns how many bytes each of the backlogs may get at once.
+func (h *Hub) roundBytes(backlogs []*backlog) int {
+	share := h.room / int64(max(1, len(backlogs)))
+	return int(min(max(share, minRoundBytes), maxRoundBytes))
 }
 
 // selectHistory selects the first revisions of the range [from, to] for the round. Those that are
@@ -112,7 +121,7 @@ func (c *CatchUp) selectHistory(s *Store, from, to int64) {
 	if from <= s.stored {
 		return
 	}
-	for rev, size := from, 0; rev <= to && size < maxRoundBytes; rev++ {
+	for rev, size := from, 0; rev <= to && size < c.limit; rev++ {
 		events := s.pendingEvents(rev)
 		c.history, c.to = append(c.history, Changes{Revision: rev, Events: events}), rev
 		size += bytesOf(events[:min(len(events), maxRoundBytes/eventBytes+1)])
@@ -131,16 +140,16 @@ func (h *Hub) countRecentEvents(from int64) (n int) {
 }
 
 // deliverRecent syncs watches whose missed revisions are all in memory. It also returns those that
-// it has left for a round, because they need too many previous values.
+// it has left for a round, because they need too many values or previous values.
 func (h *Hub) deliverRecent(
 	out []WatchResponse, watchers []*watcher, s *Store,
 ) (_ []WatchResponse, tooCostly []*watcher, err error) {
 	backlogs := backlogsOf(watchers)
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
-	budget := h.limits.previousBytes
+	budget, limit := h.limits.previousBytes, h.roundBytes(backlogs)
 	for _, b := range backlogs {
-		if !prev.tryReserve(b.incomplete, &budget) {
+		if b.exceeds(limit) || !prev.tryReserve(b.incomplete, &budget) {
 			tooCostly = append(tooCostly, b.watchers...)
 			continue
 		}
@@ -159,7 +168,7 @@ func (c *CatchUp) Read(view View) (err error) {
 		return nil
 	}
 	if c.history == nil {
-		if c.history, c.to, err = c.read(view, maxRoundBytes); err != nil {
+		if c.history, c.to, err = c.read(view, c.limit); err != nil {
 			return err
 		}
 	}
@@ -244,8 +253,9 @@ func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store) (size int, ok boo
 		return 0, true
 	case hasBegun && excess > s.maxResponse:
 		b.reason = reasonTooLarge
-	case hasBegun || excess <= 0:
+	case hasBegun || (excess <= 0 && b.prevBytes <= c.limit):
 		b.reading, c.prevBytes = rev, c.prevBytes+int64(eventBytes+size)
+		b.prevBytes += eventBytes + size
 		return size, true
 	}
 	return 0, false

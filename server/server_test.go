@@ -51,7 +51,7 @@ func startWith(t *testing.T, opt Options) (s *Server, stop func() error) {
 func runServer(t *testing.T, s *Server) (stop func() error) {
 	t.Cleanup(func() {
 		inUse := s.clients.InUseAfterStop()
-		inUse["previous values"] = s.keys.UnsentPrevious()
+		inUse["events of watches"] = s.keys.WatchMemory()
 		zktest.AssertReleased(t, inUse)
 	})
 	return zktest.Run(t, s.Run)

@@ -39,7 +39,7 @@ func (s *Service) apply(t *testing.T, request mvcc.Message) int64 {
 	record := must.Get(mvcc.NewRecord(request).Encode())(t)
 	res := must.Get(store.Apply(store.Applied()+1, record))(t)
 	if len(res.Events) > 0 {
-		s.queueResponses(hub, must.Get(hub.Publish(res.Revision, res.Events, store))(t))
+		s.queueResponses(hub, must.Get(hub.Publish(res.Revision, res.Events, store))(t), lastMark)
 	}
 	s.QueueChanges(r)
 	return res.Revision

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -30,9 +31,9 @@ type Service struct {
 	// lagging is the last known number of lagging watches. It has the same locks as the watches.
 	lagging int
 
-	// unsentPrevious is the size of the responses with previous values that streams have not passed
-	// on yet.
-	unsentPrevious atomic.Int64
+	memory watchMemory
+	// queuedSinceCheck is the bytes of events since blockHeavyStreams. It has the same locks.
+	queuedSinceCheck int64
 
 	queue     *commitQueue
 	committer *committer
@@ -75,6 +76,7 @@ func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) 
 		compact:  make(chan struct{}, 1),
 		findKept: make(chan struct{}, 1),
 	}
+	s.memory = watchMemory{env: e, catchUp: s.catchUp, values: map[*mvccpb.KeyValue]int{}}
 	s.differs.Store(r.Disk.KeysDiffer && e.Config.Distributed())
 	s.committer = &committer{
 		env:     e,

@@ -1,8 +1,11 @@
 package keyspace
 
 import (
+	"bytes"
 	"context"
-	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,58 +21,96 @@ import (
 
 const previousSize = 1 << 20
 
-// withLittleMemory runs a test with room for three previous values, which frozen streams have
-// taken. The stream that it gets watches testKey.
-func withLittleMemory(t *testing.T, test func(*testing.T, *Service, *WatchStream)) {
+// openWatch opens a stream with a watch of a key, whose id is 7.
+func (s *Service) openWatch(t *testing.T, key []byte, prevKV bool) *WatchStream {
+	w := s.OpenWatches()
+	w.Create(&pb.WatchCreateRequest{Key: key, PrevKv: prevKV, WatchId: 7})
+	must.Get(w.Next(t.Context()))(t)
+	return w
+}
+
+// withMemory runs a test in which the marks of the memory for watches are multiples of 4 MiB.
+func withMemory(t *testing.T, test func(*testing.T, *Service)) {
 	withService(t, func(t *testing.T, s *Service) {
 		synctest.Wait()
 		s.env.Memory = 64 << 20
-		watch := func(key []byte) *WatchStream {
-			s.apply(t, &pb.PutRequest{Key: key, Value: make([]byte, previousSize)})
-			w := s.OpenWatches()
-			w.Create(&pb.WatchCreateRequest{Key: key, PrevKv: true, WatchId: 7})
-			must.Get(w.Next(t.Context()))(t)
-			return w
-		}
-		streams := []*WatchStream{watch(testKey)}
-		for i := range 6 {
-			key := fmt.Append(nil, "frozen", i)
-			streams = append(streams, watch(key))
-			s.apply(t, &pb.DeleteRangeRequest{Key: key})
-		}
-		require.Less(t, s.roomForPrevious(), int64(previousSize))
-		require.GreaterOrEqual(t, s.roomForPrevious(), int64(0))
-		test(t, s, streams[0])
-		for _, w := range streams {
+		test(t, s)
+		for _, w := range slices.Collect(maps.Values(s.streams)) {
 			w.Close()
 		}
-		assert.Zero(t, s.unsentPrevious.Load(), "after the streams have closed")
+		assert.Zero(t, s.WatchMemory(), "after the streams have closed")
+		assert.Empty(t, s.memory.values)
+		assert.Zero(t, s.memory.wanted)
 	})
 }
 
-func TestFrozenStreamsDoNotDelayPreviousValues(t *testing.T) {
+// occupy takes memory until so much is used, as frozen streams do.
+func (s *Service) occupy(used int64) (release func()) {
+	bytes := used - s.WatchMemory()
+	s.memory.queued.Add(bytes)
+	return sync.OnceFunc(func() {
+		s.memory.mu.Lock()
+		defer s.memory.mu.Unlock()
+		s.memory.queued.Add(-bytes)
+		s.memory.grant()
+	})
+}
+
+// withLittleMemory runs a test without room for a large value. The stream that it gets watches
+// testKey, which has such a value.
+func withLittleMemory(t *testing.T, test func(*testing.T, *Service, *WatchStream)) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		s.apply(t, &pb.PutRequest{Key: testKey, Value: make([]byte, previousSize)})
+		defer s.occupy(s.memory.mark(lastMark) - previousSize/2)()
+		test(t, s, s.openWatch(t, testKey, true))
+	})
+}
+
+func TestFrozenStreamsDoNotDelayLargeValues(t *testing.T) {
 	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
-		began, reserved := time.Now(), 0
-		ctx := optional.WithWatchBudget(t.Context(), optional.WatchBudget{
-			Reserve: func(_ context.Context, bytes int) error { reserved += bytes; return nil },
-		})
-		sizes := []int{previousSize, 1, 2, previousSize, 3}
-		for _, size := range sizes[1:] {
-			s.apply(t, &pb.PutRequest{Key: testKey, Value: make([]byte, size)})
+		began, previous := time.Now(), make([]byte, previousSize)
+		for i, size := range []int{1, 2, previousSize, previousSize, 3} {
+			value := bytes.Repeat([]byte{byte(i)}, size)
+			revision := s.apply(t, &pb.PutRequest{Key: testKey, Value: value})
+			assert.False(t, s.memory.isExceeded())
+			e := must.Get(w.Next(t.Context()))(t)[0].Events[0]
+			assert.True(t, bytes.Equal(value, e.Kv.Value), "value %d", i)
+			assert.True(t, bytes.Equal(previous, e.PrevKv.Value), "previous value %d", i)
+			assert.Equal(t, []int64{revision, int64(i + 2), int64(i + 1)},
+				[]int64{e.Kv.ModRevision, e.Kv.Version, e.PrevKv.Version})
+			previous = value
+			w.awaitIdle(t)
 		}
-		var got []int
-		for len(got) < len(sizes)-1 {
-			for _, r := range must.Get(w.Next(ctx))(t) {
-				got = append(got, len(r.Events[0].PrevKv.Value))
-			}
-		}
-		assert.Equal(t, sizes[:len(sizes)-1], got)
-		assert.GreaterOrEqual(t, reserved, 2*previousSize)
 		assert.Zero(t, time.Since(began))
 	})
 }
 
-func TestWatchIsCancelledIfDroppedValuesAreCompacted(t *testing.T) {
+// awaitIdle calls Next as a gateway does that has sent everything, and expects no response.
+func (w *WatchStream) awaitIdle(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := w.Next(ctx)
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+func TestOmittedValueSurvivesOnlyACompactionAtItsRevision(t *testing.T) {
+	for later := range int64(2) {
+		withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
+			w := s.openWatch(t, testKey, false)
+			revision := s.apply(t, &pb.PutRequest{Key: testKey, Value: make([]byte, previousSize)})
+			s.apply(t, &pb.PutRequest{Key: testKey})
+			s.apply(t, &pb.CompactionRequest{Revision: revision + later})
+			got := must.Get(w.Next(t.Context()))(t)[0]
+			if later == 0 {
+				require.Len(t, got.Events[0].Kv.Value, previousSize)
+			} else {
+				require.Equal(t, revision+later, got.CompactRevision)
+			}
+		})
+	}
+}
+
+func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 	for _, reusesID := range []bool{false, true} {
 		withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
 			s.apply(t, &pb.PutRequest{Key: testKey})
@@ -131,14 +172,14 @@ func TestStreamsShareEventsWithoutPreviousValues(t *testing.T) {
 		s.apply(t, &pb.DeleteRangeRequest{Key: testKey})
 		require.Same(t, w.waiting[0].Events[0], other.waiting[0].Events[0])
 		for _, stream := range []*WatchStream{w, other} {
-			require.True(t, lacksPrevious(stream.waiting[0]))
+			require.True(t, isOmitted(stream.waiting[0].Events[0].PrevKv))
 			events := must.Get(stream.Next(t.Context()))(t)[0].Events
 			require.Equal(t, previousSize, len(events[0].PrevKv.Value))
 		}
 	})
 }
 
-func TestStreamReadsDroppedValuesAfterAStall(t *testing.T) {
+func TestStreamReadsOmittedValuesAfterAStall(t *testing.T) {
 	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
 		s.apply(t, &pb.PutRequest{Key: testKey})
 		synctest.Wait()

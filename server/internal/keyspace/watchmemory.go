@@ -1,0 +1,224 @@
+package keyspace
+
+import (
+	"context"
+	"iter"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"zebu/internal/optional"
+	"zebu/mvcc"
+	"zebu/server/internal/env"
+)
+
+// The marks of [watchMemory], in quarters of the memory for responses.
+const (
+	// Above shortMark, the streams that hold the most stop queueing, and their watches lag.
+	shortMark = 1
+	// Above fullMark, history is queued without its large values, and the gateway closes clients
+	// that read nothing. What is left is for the new events of clients that keep up.
+	fullMark = 5
+	// Above lastMark, new events are queued without their large values too.
+	lastMark = 6
+)
+
+const (
+	// While memory is short, a stream may queue this fraction of what is left, and at least
+	// minAllowance.
+	allowanceShare, minAllowance = 64, 64 << 10
+	// eventBytes is about the memory of an event and its encoding, besides keys and values.
+	eventBytes = 256
+)
+
+// watchMemory counts the events of all streams, from when they are queued until the client has read
+// them. What several streams share counts once.
+type watchMemory struct {
+	env     *env.Env
+	catchUp chan struct{} // gets a token when history may be read again
+
+	mu      sync.Mutex // the last lock that a goroutine takes
+	queued  atomic.Int64
+	lent    atomic.Int64
+	values  map[*mvccpb.KeyValue]int // the large values, and how many holdings have each
+	waiting []*loan                  // oldest first
+	wanted  int64                    // their bytes
+}
+
+// holding is a slice of events that streams have queued.
+type holding struct {
+	events     []*mvccpb.Event
+	bytes      int64 // with all values
+	isDeferred bool  // it did not fit, so it lacks its large values, and sending it needs a loan
+	streams    atomic.Int64
+}
+
+// loan is memory with which one stream completes or converts a response.
+type loan struct {
+	bytes   int64
+	granted chan struct{}
+}
+
+func (m *watchMemory) mark(quarters int64) int64 {
+	return m.env.Memory.ForResponses() / 4 * quarters
+}
+
+func (m *watchMemory) used() int64 { return m.queued.Load() + m.lent.Load() }
+
+// allowance returns how many unshared bytes a stream may hold and still queue more.
+func (m *watchMemory) allowance() int64 {
+	used := m.used()
+	if used <= m.mark(shortMark) {
+		return math.MaxInt64
+	}
+	return max(minAllowance, (m.mark(fullMark)-used)/allowanceShare)
+}
+
+// forPrevious returns how many bytes of previous values the next writes may read.
+func (m *watchMemory) forPrevious() int64 {
+	return max(min(m.mark(shortMark), m.mark(lastMark)-m.used()), maxResponseBytes)
+}
+
+// forRound returns how many bytes the next round of catching up may queue.
+func (m *watchMemory) forRound() int64 { return min(m.allowance(), m.mark(shortMark)) }
+
+// isExceeded reports whether what cannot be deferred, such as keys, has taken all memory.
+func (m *watchMemory) isExceeded() bool { return m.queued.Load() > m.mark(lastMark) }
+
+// excess returns how many bytes the streams hold or wait for above fullMark.
+func (m *watchMemory) excess() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.used() + m.wanted - m.mark(fullMark)
+}
+
+func isLarge(kv *mvccpb.KeyValue) bool {
+	return kv != nil && len(kv.Value) >= optional.LargeWatchValue
+}
+
+// keyValues yields the current and the previous values of events.
+func keyValues(events []*mvccpb.Event) iter.Seq[*mvccpb.KeyValue] {
+	return func(yield func(*mvccpb.KeyValue) bool) {
+		for _, e := range events {
+			if !yield(e.Kv) || (e.PrevKv != nil && !yield(e.PrevKv)) {
+				return
+			}
+		}
+	}
+}
+
+// hold counts the events of a response for one user, who must call release. If they are not small
+// and do not fit below a mark, the result is deferred.
+func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	h := &holding{events: r.Events}
+	h.streams.Store(1)
+	added := m.count(h, 1)
+	if r.Bytes > optional.SmallWatchResponse && m.used()+added > m.mark(mark) {
+		m.count(h, -1)
+		h.events, h.isDeferred = withoutLargeValues(r.Events), true
+		added = m.count(h, 1)
+	}
+	m.queued.Add(added)
+	return h
+}
+
+// count adds a holding to the users of its large values, or removes it if change is -1. It returns
+// the bytes that nothing else holds. The rest counts twice, because the gateway copies it.
+func (m *watchMemory) count(h *holding, change int) (unshared int64) {
+	small, large := int64(len(h.events))*eventBytes, int64(0)
+	for kv := range keyValues(h.events) {
+		small += 2 * int64(len(kv.Key))
+		size := int64(len(kv.Value))
+		if !isLarge(kv) {
+			small += 2 * size
+			continue
+		}
+		large += size
+		before := m.values[kv]
+		m.values[kv] = before + change
+		if before+change == 0 {
+			delete(m.values, kv)
+		}
+		if before == 0 || before+change == 0 {
+			unshared += size
+		}
+	}
+	if change > 0 {
+		h.bytes = small + large
+	}
+	return small + unshared
+}
+
+// release ends one user's part in a holding, which may be nil.
+func (m *watchMemory) release(h *holding) {
+	if h == nil || h.streams.Add(-1) > 0 {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	wasExceeded := m.isExceeded()
+	m.queued.Add(-m.count(h, -1))
+	if wasExceeded && !m.isExceeded() {
+		env.Signal(m.catchUp)
+	}
+	m.grant()
+}
+
+// borrow waits for memory. Unless it fails, the caller must call giveBack.
+func (m *watchMemory) borrow(ctx context.Context, bytes int64) error {
+	l := &loan{bytes, make(chan struct{})}
+	m.mu.Lock()
+	m.waiting, m.wanted = append(m.waiting, l), m.wanted+bytes
+	m.grant()
+	m.mu.Unlock()
+	select {
+	case <-l.granted:
+		return nil
+	case <-ctx.Done():
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	i := slices.Index(m.waiting, l)
+	if i < 0 {
+		return nil // it has just been granted
+	}
+	m.waiting, m.wanted = slices.Delete(m.waiting, i, i+1), m.wanted-bytes
+	m.grant()
+	return ctx.Err()
+}
+
+func (m *watchMemory) giveBack(bytes int64) {
+	if bytes > 0 {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.lent.Add(-bytes)
+		m.grant()
+	}
+}
+
+// grant grants the oldest loans that fit. Some do even if the queues are full, because those may
+// belong to the streams that wait here.
+func (m *watchMemory) grant() {
+	for len(m.waiting) > 0 {
+		l := m.waiting[0]
+		if m.lent.Load() >= m.mark(shortMark) && m.used()+l.bytes > m.mark(fullMark) {
+			return
+		}
+		m.waiting, m.wanted = m.waiting[1:], m.wanted-l.bytes
+		m.lent.Add(l.bytes)
+		close(l.granted)
+	}
+}
+
+// WatchMemory returns the bytes that the streams of watches hold. s may be nil.
+func (s *Service) WatchMemory() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.memory.used()
+}

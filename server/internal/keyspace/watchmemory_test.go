@@ -1,0 +1,214 @@
+package keyspace
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/must"
+	"zebu/internal/optional"
+	"zebu/mvcc"
+)
+
+func (s *Service) put(t *testing.T, key []byte, size int) int64 {
+	return s.apply(t, &pb.PutRequest{Key: key, Value: make([]byte, size)})
+}
+
+// requireVersions reads the next n events of a stream, which must be the first versions of a key.
+func requireVersions(t *testing.T, w *WatchStream, n int64) {
+	ctx, cancel := context.WithTimeout(t.Context(), RequestTimeout)
+	defer cancel()
+	for version := int64(1); version <= n; {
+		for _, r := range must.Get(w.Next(ctx))(t) {
+			require.False(t, r.Canceled)
+			for _, e := range r.Events {
+				require.Equal(t, version, e.Kv.Version)
+				require.False(t, isOmitted(e.Kv))
+				version++
+			}
+		}
+	}
+	w.awaitIdle(t)
+}
+
+func TestSharedValuesCountOnce(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		const size = 300_000
+		s.put(t, testKey, size)
+		var streams []*WatchStream
+		for i := range 200 {
+			streams = append(streams, s.openWatch(t, testKey, i%2 == 1))
+			streams[i].Create(&pb.WatchCreateRequest{Key: testKey, RangeEnd: fmt.Append(nil, "l", i)})
+			must.Get(streams[i].Next(t.Context()))(t)
+		}
+		s.apply(t, &pb.CompactionRequest{Revision: s.put(t, testKey, size)})
+		for _, w := range streams {
+			assert.InDelta(t, 2*size, s.WatchMemory(), size/5)
+			for range 2 {
+				require.Len(t, must.Get(w.Next(t.Context()))(t)[0].Events, 1)
+			}
+			w.awaitIdle(t)
+		}
+		assert.Zero(t, s.WatchMemory())
+	})
+}
+
+func TestSmallValuesCountWithTheirEncoding(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		s.openWatch(t, testKey, false)
+		s.openWatch(t, testKey, false)
+		s.put(t, testKey, optional.LargeWatchValue-1)
+		assert.EqualValues(t, eventBytes+2*optional.LargeWatchValue, s.WatchMemory())
+	})
+}
+
+func TestStreamsWithTheMostUnsharedDataStopQueueingFirst(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		const size, puts = 100_000, 20
+		var heavy, sharing []*WatchStream
+		for i := range 30 {
+			heavy = append(heavy, s.openWatch(t, fmt.Append(nil, i), false))
+			sharing = append(sharing, s.openWatch(t, testKey, false))
+		}
+		light := s.openWatch(t, []byte("light"), false)
+		for range puts {
+			for i := range heavy {
+				s.put(t, fmt.Append(nil, i), size)
+			}
+			s.put(t, testKey, size)
+			s.put(t, []byte("light"), size/puts)
+		}
+		synctest.Wait()
+		assert.Less(t, s.WatchMemory(), s.memory.mark(3))
+		assert.Len(t, light.waiting, puts)
+		for i := range heavy {
+			assert.Len(t, sharing[i].waiting, puts)
+			assert.InDelta(t, 3, len(heavy[i].waiting), 1)
+		}
+		for _, w := range append(heavy, light, sharing[0]) {
+			requireVersions(t, w, puts)
+		}
+	})
+}
+
+func TestSlowStreamGetsLittleHistoryWhileMemoryIsShort(t *testing.T) {
+	for _, puts := range []int64{30, 50} { // the hub keeps 4 MiB in memory
+		withMemory(t, func(t *testing.T, s *Service) {
+			const size = 100_000
+			for range puts {
+				s.put(t, testKey, size)
+			}
+			before := s.memory.mark(4)
+			defer s.occupy(before)()
+			w := s.OpenWatches()
+			w.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 2, PrevKv: true})
+			for range 5 {
+				synctest.Wait()
+				assert.InDelta(t, 2*size, s.WatchMemory()-before, 1.1*size)
+				must.Get(w.Next(t.Context()))(t)
+			}
+		})
+	}
+}
+
+func TestHistoryLeavesRoomForNewEvents(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		defer s.occupy(s.memory.mark(fullMark) - previousSize/2)()
+		current := s.openWatch(t, testKey, false)
+		revision := s.put(t, testKey, previousSize)
+		assert.False(t, isOmitted(current.waiting[0].Events[0].Kv))
+		resuming := s.OpenWatches()
+		resuming.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: revision})
+		synctest.Wait()
+		assert.True(t, isOmitted(resuming.waiting[1].Events[0].Kv))
+		own, excess := current.Holdings()
+		assert.InDelta(t, previousSize, own, 1000)
+		assert.InDelta(t, previousSize/2, excess, 1000)
+	})
+}
+
+// Keys cannot be read again later, so only a pause bounds the memory of such history.
+func TestHistoryWaitsWhileMemoryIsExceeded(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		frozen := s.openWatch(t, testKey, false)
+		for range 2 {
+			s.put(t, testKey, previousSize)
+		}
+		defer s.occupy(s.memory.mark(lastMark) + 1)()
+		w := s.OpenWatches()
+		w.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 1})
+		synctest.Wait()
+		require.Len(t, w.waiting, 1, "only the creation")
+		frozen.Close()
+		requireVersions(t, w, 2)
+	})
+}
+
+func TestConversionsToJSONTakeTurns(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		budget := optional.WatchBudget{MaxJSON: 2 * previousSize, Copies: 3}
+		ctx := optional.WithWatchBudget(t.Context(), budget)
+		var streams []*WatchStream
+		for range 7 {
+			streams = append(streams, s.openWatch(t, testKey, false))
+		}
+		s.put(t, testKey, previousSize)
+		release := s.occupy(s.memory.mark(fullMark))
+		served, cancels := make(chan int, len(streams)), map[int]context.CancelFunc{}
+		for i, w := range streams {
+			own, cancel := context.WithCancel(ctx)
+			cancels[i] = cancel
+			go func() {
+				if list, _ := w.Next(own); len(list) > 0 {
+					served <- i
+				}
+			}()
+			synctest.Wait()
+		}
+		expect := func(want ...int) {
+			t.Helper()
+			synctest.Wait()
+			var got []int
+			for len(served) > 0 {
+				got = append(got, <-served)
+			}
+			require.ElementsMatch(t, want, got)
+		}
+		expect(0, 1) // full queues must not stop them all
+		own, excess := streams[0].Holdings()
+		assert.InDelta(t, 3*previousSize+previousSize/7, own, 1000)
+		assert.InDelta(t, 7*3*previousSize, excess, 10_000)
+		cancels[2]()
+		expect()
+		streams[0].awaitIdle(t)
+		expect(3)
+		streams[4].Close()
+		streams[1].Close()
+		expect(5)
+		release()
+		expect(6)
+	})
+}
+
+func TestClosedStreamHoldsNothing(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		w := s.openWatch(t, testKey, false)
+		for range 2 {
+			s.put(t, testKey, previousSize)
+		}
+		response := must.Get(w.Next(t.Context()))(t)[0]
+		w.Close()
+		s.withHub(func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse {
+			s.streams[w.id] = w // as if Close had not finished
+			return []mvcc.WatchResponse{response}
+		})
+		_, err := w.Next(t.Context())
+		assert.ErrorIs(t, err, context.Canceled)
+		assert.Zero(t, s.WatchMemory())
+	})
+}
