@@ -39,12 +39,13 @@ const (
 	largeWriters  = 8
 )
 
-// memoryLimit kills servers that exceed plannedMemory, as the kernel does in a container. It counts
+// memoryLimit kills servers that exceed a limit, as the kernel does in a container. It counts
 // the memory that the kernel cannot reclaim: anonymous pages and socket queues. A cgroup would need
 // privileges on the host.
 type memoryLimit struct {
 	peers.Factory
-	t *testing.T
+	t     *testing.T
+	bytes int
 
 	mu   sync.Mutex
 	pids []int
@@ -53,9 +54,18 @@ type memoryLimit struct {
 	queued sync.Map // the bytes in the sockets of each pid
 }
 
+func newMemoryLimit(t *testing.T, bytes int) *memoryLimit {
+	l := &memoryLimit{Factory: peertest.Zebu(t), t: t, bytes: bytes}
+	var enforcing sync.WaitGroup
+	t.Cleanup(enforcing.Wait)
+	enforcing.Go(func() { l.enforce(t.Context()) })
+	enforcing.Go(func() { l.measureSockets(t.Context()) })
+	return l
+}
+
 // Command implements [peers.Factory]. It sets the limit that zebu derives from a container's.
 func (l *memoryLimit) Command(cfg string, properties []string) *exec.Cmd {
-	limit := fmt.Sprint("GOMEMLIMIT=", plannedMemory*9/10)
+	limit := fmt.Sprint("GOMEMLIMIT=", l.bytes/10*9)
 	return exec.Command("env", append([]string{limit}, l.Factory.Command(cfg, properties).Args...)...)
 }
 
@@ -80,7 +90,7 @@ func (l *memoryLimit) enforce(ctx context.Context) {
 			queued, _ := l.queued.LoadOrStore(pid, 0)
 			used := anonymous<<10 + queued.(int)
 			l.peak = max(l.peak, used)
-			if used > plannedMemory {
+			if used > l.bytes {
 				l.t.Errorf("a member has used %d MB, and is killed", used/1e6)
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 				return true
@@ -178,11 +188,7 @@ func listProvidersSlowly(t *testing.T, limit *memoryLimit, m *peers.Member) {
 
 func TestMembersStayWithinPlannedMemory(t *testing.T) {
 	level.NeedLong(t)
-	limit := &memoryLimit{Factory: peertest.Zebu(t), t: t}
-	var enforcing sync.WaitGroup
-	t.Cleanup(enforcing.Wait)
-	enforcing.Go(func() { limit.enforce(t.Context()) })
-	enforcing.Go(func() { limit.measureSockets(t.Context()) })
+	limit := newMemoryLimit(t, plannedMemory)
 	e := peertest.NewEmptyEnsemble(t, "tickTime=2000", "initLimit=30", "syncLimit=30",
 		"etcd.quotaBytes=8000000000", "maxClientCnxns=0")
 	e.Properties = slices.Clone(peertest.Properties)
