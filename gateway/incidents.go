@@ -23,8 +23,8 @@ type Incidents struct {
 	Explain func(took time.Duration, writes bool) []incident.Stage
 }
 
-// recordCall records a unary call that was slow, or has granted a lease. since is the time of its
-// start, after processStart.
+// recordCall records a unary call that was slow or too large, or has granted a lease. since is the
+// time of its start, after processStart.
 func (s *Server) recordCall(
 	ctx context.Context, fullMethod string, since time.Duration, request, response any, err error,
 ) {
@@ -33,6 +33,9 @@ func (s *Server) recordCall(
 	}
 	if granted, ok := response.(*pb.LeaseGrantResponse); ok && granted != nil {
 		s.recordGrant(ctx, granted)
+	}
+	if err != nil {
+		s.recordTooLarge(ctx, fullMethod, request, err)
 	}
 	limit, took := s.Incidents.SlowAfter, time.Since(processStart)-since
 	if limit <= 0 || took < limit || mayTakeLong(fullMethod) {

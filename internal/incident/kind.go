@@ -27,6 +27,7 @@ const (
 	Damage         Kind = "damage"
 	Stall          Kind = "stall"   // the server has made no progress
 	Limit          Kind = "limit"   // a client has reached a limit
+	Memory         Kind = "memory"  // the memory limit is too small for a response
 	Refused        Kind = "refused" // a client's handshake was refused
 	Flood          Kind = "flood"   // clients send much more than before
 	Order          Kind = "order"   // an administrator has limited a client, or ended a session
@@ -88,6 +89,12 @@ var kinds = map[Kind]rules{
 		rate:      rate{50, 1},
 		perHost:   rate{20, 0.5},
 		perClient: rate{3, 0.1},
+	},
+	Memory: {
+		level:     zapcore.WarnLevel,
+		keep:      500,
+		rate:      rate{20, 0.1},
+		perClient: rate{1, 1.0 / 60},
 	},
 	Refused: {
 		level:     zapcore.WarnLevel,

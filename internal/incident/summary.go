@@ -185,6 +185,7 @@ var effects = []struct {
 	one, several string
 }{
 	{Limit, "a client reached a limit", "clients reached limits %d times"},
+	{Memory, "1 response did not fit into memory", "%d responses did not fit into memory"},
 	{Refused, "1 connection was refused", "%d connections were refused"},
 	{SlowRequest, "1 request was slow", "%d requests were slow"},
 	{SessionExpired, "1 session expired", "%d sessions expired"},

@@ -146,6 +146,7 @@ func Check(state *State) []Finding {
 	}
 	all.checkDrops(state.timeline.Entries)
 	all.checkEvents(state.timeline.Entries)
+	all.checkRefusedResponses(state.timeline.Entries)
 	all.checkTimelineGaps(state)
 	all.checkAdminServers(state)
 	all.checkMigration(state)
