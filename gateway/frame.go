@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"zebu/internal/optional"
+	"zebu/mvcc"
 )
 
 // frame is a WatchResponse whose events may be encoded already. The events are the last field, so
@@ -41,8 +42,8 @@ const (
 )
 
 // encoding has the encoded bytes of a slice of events. Large values are not copied, so all messages
-// with a value share its memory. It keeps a reference to the events, so no other slice can get their
-// address while it exists.
+// with a value share its memory. It keeps a reference to the events, so no other slice can get
+// their address while it exists.
 type encoding struct {
 	events []*mvccpb.Event
 	users  int // guarded by [encodings.mu]
@@ -69,7 +70,12 @@ func (e *encoding) encode() {
 	}
 	e.last = make([]byte, 0, copied)
 	for _, event := range e.events {
-		e.addVarint(eventsTag, event.Size())
+		size := event.Size()
+		e.addVarint(eventsTag, size)
+		if size < optional.LargeWatchValue {
+			e.addFields(event, size)
+			continue
+		}
 		if event.Type != mvccpb.PUT {
 			e.addVarint(typeTag, int(event.Type))
 		}
@@ -89,21 +95,22 @@ func (e *encoding) addKeyValue(tag byte, kv *mvccpb.KeyValue) {
 	}
 	e.addVarint(tag, kv.Size())
 	if !isLargeValue(kv) {
-		e.addFields(kv)
+		e.addFields(kv, kv.Size())
 		return
 	}
 	before := *kv
 	before.Value, before.Lease, before.XXX_unrecognized = nil, 0, nil
-	e.addFields(&before)
+	e.addFields(&before, before.Size())
 	e.addVarint(valueTag, len(kv.Value))
 	e.pieces = append(e.pieces, mem.SliceBuffer(e.last), mem.SliceBuffer(kv.Value))
 	e.last = e.last[len(e.last):]
-	e.addFields(&mvccpb.KeyValue{Lease: kv.Lease, XXX_unrecognized: kv.XXX_unrecognized})
+	after := mvccpb.KeyValue{Lease: kv.Lease, XXX_unrecognized: kv.XXX_unrecognized}
+	e.addFields(&after, after.Size())
 }
 
-func (e *encoding) addFields(kv *mvccpb.KeyValue) {
-	e.last = e.last[:len(e.last)+kv.Size()]
-	if _, err := kv.MarshalToSizedBuffer(e.last); err != nil { // it fills the end
+func (e *encoding) addFields(m mvcc.Message, size int) {
+	e.last = e.last[:len(e.last)+size]
+	if _, err := m.MarshalToSizedBuffer(e.last); err != nil { // it fills the end
 		e.err = err
 	}
 }

@@ -38,8 +38,8 @@ func withoutLargeValues(events []*mvccpb.Event) []*mvccpb.Event {
 		if !isLarge(kv) {
 			return kv
 		}
-		// The key may be in one allocation with the value.
-		return &mvccpb.KeyValue{Key: bytes.Clone(kv.Key), ModRevision: kv.ModRevision, Value: omitted}
+		key := bytes.Clone(kv.Key) // it may be in one allocation with the value
+		return &mvccpb.KeyValue{Key: key, ModRevision: kv.ModRevision, Value: omitted}
 	}
 	events = slices.Clone(events)
 	for i, e := range events {

@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"context"
-	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -51,8 +50,10 @@ type watchMemory struct {
 // holding is a slice of events that streams have queued.
 type holding struct {
 	events     []*mvccpb.Event
-	bytes      int64 // with all values
-	isDeferred bool  // it did not fit, so it lacks its large values, and sending it needs a loan
+	large      []*mvccpb.KeyValue // those with large values, which other holdings may have too
+	bytes      int64              // with those values
+	small      int64              // without them
+	isDeferred bool               // it did not fit, so it lacks them, and sending it needs a loan
 	streams    atomic.Int64
 }
 
@@ -99,59 +100,58 @@ func isLarge(kv *mvccpb.KeyValue) bool {
 	return kv != nil && len(kv.Value) >= optional.LargeWatchValue
 }
 
-// keyValues yields the current and the previous values of events.
-func keyValues(events []*mvccpb.Event) iter.Seq[*mvccpb.KeyValue] {
-	return func(yield func(*mvccpb.KeyValue) bool) {
-		for _, e := range events {
-			if !yield(e.Kv) || (e.PrevKv != nil && !yield(e.PrevKv)) {
-				return
+// newHolding returns a holding with one user. Keys and small values count twice, because the
+// gateway copies them.
+func newHolding(events []*mvccpb.Event) *holding {
+	h := &holding{events: events, small: int64(len(events)) * eventBytes}
+	h.streams.Store(1)
+	for _, e := range events {
+		for _, kv := range [...]*mvccpb.KeyValue{e.Kv, e.PrevKv} {
+			switch {
+			case isLarge(kv):
+				h.large = append(h.large, kv)
+				h.small += 2 * int64(len(kv.Key))
+				h.bytes += int64(len(kv.Value))
+			case kv != nil:
+				h.small += 2 * int64(len(kv.Key)+len(kv.Value))
 			}
 		}
 	}
+	h.bytes += h.small
+	return h
 }
 
 // hold counts the events of a response for one user, who must call release. If they are not small
 // and do not fit below a mark, the result is deferred.
 func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
+	h := newHolding(r.Events)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	h := &holding{events: r.Events}
-	h.streams.Store(1)
 	added := m.count(h, 1)
 	if r.Bytes > optional.SmallWatchResponse && m.used()+added > m.mark(mark) {
 		m.count(h, -1)
-		h.events, h.isDeferred = withoutLargeValues(r.Events), true
-		added = m.count(h, 1)
+		h = newHolding(withoutLargeValues(r.Events))
+		h.isDeferred, added = true, h.small
 	}
 	m.queued.Add(added)
 	return h
 }
 
 // count adds a holding to the users of its large values, or removes it if change is -1. It returns
-// the bytes that nothing else holds. The rest counts twice, because the gateway copies it.
-func (m *watchMemory) count(h *holding, change int) (unshared int64) {
-	small, large := int64(len(h.events))*eventBytes, int64(0)
-	for kv := range keyValues(h.events) {
-		small += 2 * int64(len(kv.Key))
-		size := int64(len(kv.Value))
-		if !isLarge(kv) {
-			small += 2 * size
-			continue
-		}
-		large += size
+// the bytes that no other holding has.
+func (m *watchMemory) count(h *holding, change int) int64 {
+	unshared := h.small
+	for _, kv := range h.large {
 		before := m.values[kv]
 		m.values[kv] = before + change
 		if before+change == 0 {
 			delete(m.values, kv)
 		}
 		if before == 0 || before+change == 0 {
-			unshared += size
+			unshared += int64(len(kv.Value))
 		}
 	}
-	if change > 0 {
-		h.bytes = small + large
-	}
-	return small + unshared
+	return unshared
 }
 
 // release ends one user's part in a holding, which may be nil.
