@@ -1,11 +1,14 @@
 package mvcc
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/internal/dev/must"
 )
 
 // Before 3.5.16, etcd removes a deletion at the revision of a compaction. So imported data can have
@@ -101,4 +104,66 @@ func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
 		t.Errorf("got %d responses, and %d watches lag; want %d and 0",
 			responses, hub.Lagging(), watches)
 	}
+}
+
+// A watch that does not read keeps what it has got, so a round must fit into the free memory.
+func TestWatchesDivideTheMemoryOfARound(t *testing.T) {
+	const puts, size, watches = 20, 50_000, 4
+	for _, source := range []string{"recent", "pending", "stored"} {
+		for room, want := range map[int64]int{0: 2, watches * 9 * size / 2: 5, 1 << 30: puts} {
+			for _, prevKV := range []bool{false, true} {
+				s := newTestStore(t, Options{})
+				hub := NewHub(s.Revision())
+				for range puts + watches {
+					res := mustApply(t, s.Store, put("k", strings.Repeat("v", size), 0))
+					must.Get(hub.Publish(res.Revision, res.Events, s.Store))(t)
+				}
+				if source != "recent" {
+					hub = NewHub(s.Revision())
+				}
+				if source == "stored" {
+					s.store()
+				}
+				for id := range StreamID(watches) { // the ranges differ, so each has its own backlog
+					hub.Create(id, &pb.WatchCreateRequest{
+						Key:           []byte("k"),
+						RangeEnd:      []byte{'l', byte(id)},
+						StartRevision: s.Revision() - puts + 1,
+						PrevKv:        prevKV,
+					})
+				}
+				hub.LimitPrevious(room)
+				out := catchUpAll(t, hub, s)
+				assert.Len(t, out[0].Events, want, "%s, room %d, prev_kv %t", source, room, prevKV)
+				assert.Len(t, out, watches*puts/want)
+			}
+		}
+	}
+}
+
+func TestSmallRoundLimitsPreviousValues(t *testing.T) {
+	r := newPreviousRig(t, 0)
+	first := r.Revision() + 1
+	for i := range 4 {
+		r.delete(i, i+1)
+	}
+	r.hub = NewHub(r.Revision())
+	r.hub.LimitPrevious(0)
+	r.watch(1, rigKey(0), rigKey(24), first)
+	r.catchUp()
+	assert.Equal(t, rigKeys(0, 4), r.events[1])
+	assert.Equal(t, 1, r.largest)
+}
+
+// A round would make it wait for the watches that are further behind.
+func TestOneRecentRevisionNeedsNoRound(t *testing.T) {
+	s := newTestStore(t, Options{})
+	hub := NewHub(s.Revision())
+	res := mustApply(t, s.Store, put("k", strings.Repeat("v", 2*minRoundBytes), 0))
+	must.Get(hub.Publish(res.Revision, res.Events, s.Store))(t)
+	hub.LimitPrevious(0)
+	hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
+	out, _, err := hub.StartCatchUp(s.Store)
+	require.NoError(t, err)
+	assert.Len(t, out, 1)
 }

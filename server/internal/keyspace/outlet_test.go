@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/internal/dev/must"
 	"zebu/internal/optional"
@@ -195,4 +196,71 @@ func TestStreamReadsOmittedValuesAfterAStall(t *testing.T) {
 		got := must.Get(w.Next(t.Context()))(t)
 		assert.Len(t, got[0].Events[0].PrevKv.Value, previousSize)
 	})
+}
+
+func TestOnlyLargeValuesAreOmitted(t *testing.T) {
+	record := make([]byte, 1+optional.LargeWatchValue)
+	large := &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: record[:1], Value: record[1:]}}
+	small := &mvccpb.Event{Kv: &mvccpb.KeyValue{Value: []byte{0}}}
+	events := []*mvccpb.Event{large, small}
+	got := withoutLargeValues(events)
+	assert.Same(t, large, events[0], "other watches share the events")
+	assert.True(t, isOmitted(got[0].Kv))
+	assert.NotSame(t, &record[0], &got[0].Kv.Key[0], "the key keeps the value in memory")
+	assert.False(t, isOmitted(got[1].Kv))
+}
+
+// deferRevision queues a revision of small and large values without the latter.
+func deferRevision(t *testing.T, s *Service, sizes ...int) (w *WatchStream, revision int64) {
+	w = s.OpenWatches()
+	w.Create(&pb.WatchCreateRequest{Key: []byte("r"), RangeEnd: []byte("s"), PrevKv: true})
+	must.Get(w.Next(t.Context()))(t)
+	txn := &pb.TxnRequest{}
+	for i, size := range sizes {
+		put := &pb.PutRequest{Key: []byte{'r', byte(i)}, Value: make([]byte, size)}
+		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	}
+	return w, s.apply(t, txn)
+}
+
+func TestDeferredRevisionArrivesWhole(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
+		sizes := []int{1, stepBytes, 2, stepBytes, stepBytes, 2000, 3}
+		w, _ := deferRevision(t, s, sizes...)
+		responses := must.Get(w.Next(t.Context()))(t)
+		var got []int
+		for _, e := range responses[0].Events {
+			got = append(got, len(e.Kv.Value))
+		}
+		assert.Equal(t, sizes, got)
+		w.awaitIdle(t)
+		assert.Empty(t, responses[0].Events, "the stream keeps values that it no longer counts")
+	})
+}
+
+// In none of these cases may the client get an event with a missing or a wrong value.
+func TestDeferredRevisionThatCannotBeReadIsNotSent(t *testing.T) {
+	for name, fault := range map[string]func(*testing.T, *Service, *mvccpb.Event){
+		"compaction": func(t *testing.T, s *Service, _ *mvccpb.Event) {
+			s.apply(t, &pb.CompactionRequest{Revision: s.put(t, []byte("other"), 0)})
+		},
+		"another key space": func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.Kv.ModRevision++ },
+		"keys differ":       func(_ *testing.T, s *Service, _ *mvccpb.Event) { s.differs.Store(true) },
+		"shutdown": func(_ *testing.T, s *Service, _ *mvccpb.Event) {
+			s.state.Lock()
+			defer s.state.Unlock()
+			s.closing = true
+		},
+	} {
+		withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
+			w, _ := deferRevision(t, s, 2000, 1, previousSize, 1)
+			fault(t, s, w.waiting[0].Events[0])
+			responses, err := w.Next(t.Context())
+			if name == "compaction" {
+				assert.True(t, responses[0].Canceled)
+			} else {
+				assert.Error(t, err, name)
+			}
+		})
+	}
 }

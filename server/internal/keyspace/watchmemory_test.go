@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/internal/dev/must"
 	"zebu/internal/optional"
@@ -139,6 +140,7 @@ func TestHistoryWaitsWhileMemoryIsExceeded(t *testing.T) {
 		for range 2 {
 			s.put(t, testKey, previousSize)
 		}
+		require.NoError(t, s.Sync()) // a later commit would also start a round
 		defer s.occupy(s.memory.mark(lastMark) + 1)()
 		w := s.OpenWatches()
 		w.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 1})
@@ -207,8 +209,105 @@ func TestClosedStreamHoldsNothing(t *testing.T) {
 			s.streams[w.id] = w // as if Close had not finished
 			return []mvcc.WatchResponse{response}
 		})
+		assert.Zero(t, s.WatchMemory())
 		_, err := w.Next(t.Context())
 		assert.ErrorIs(t, err, context.Canceled)
 		assert.Zero(t, s.WatchMemory())
+	})
+}
+
+func TestManySmallEventsCountUntilEachIsRead(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		const puts, size = 2 * maxKept, 500
+		w := s.openWatch(t, testKey, false)
+		for range puts {
+			s.put(t, testKey, size)
+		}
+		each := s.WatchMemory() / puts
+		defer s.occupy(s.memory.mark(lastMark))()
+		read := len(must.Get(w.Next(t.Context()))(t))
+		require.Less(t, read, puts)
+		must.Get(w.Next(t.Context()))(t)
+		own, _ := w.Holdings()
+		assert.Equal(t, int64(puts-read)*each, own)
+	})
+}
+
+func TestSmallResponsesAreNeverDeferred(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		defer s.occupy(s.memory.mark(lastMark))()
+		w := s.openWatch(t, testKey, false)
+		s.apply(t, &pb.CompactionRequest{Revision: s.put(t, testKey, 30_000)})
+		assert.Len(t, must.Get(w.Next(t.Context()))(t)[0].Events[0].Kv.Value, 30_000)
+	})
+}
+
+// The hub returns such a mixture when it cancels some watches and serves others.
+func TestResponsesWithoutEventsGetNoneOfOthers(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		w := s.openWatch(t, testKey, false)
+		events := []*mvccpb.Event{{Kv: &mvccpb.KeyValue{}}, {Kv: &mvccpb.KeyValue{}}}
+		var out []mvcc.WatchResponse
+		for _, n := range []int{2, 1, 0, 0, 2} {
+			out = append(out, mvcc.WatchResponse{Stream: w.id, Events: events[:n]})
+		}
+		s.withHub(func(*mvcc.Hub, *mvcc.Store) []mvcc.WatchResponse { return out })
+		assert.Equal(t, out, must.Get(w.Next(t.Context()))(t))
+	})
+}
+
+func TestLoansAreGrantedAsSoonAsTheyFit(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		m, frozen := &s.memory, s.openWatch(t, testKey, false)
+		s.put(t, testKey, 2*previousSize)
+		require.NoError(t, m.borrow(t.Context(), m.mark(shortMark)))
+		defer m.giveBack(m.mark(shortMark) + 2*previousSize)
+		defer s.occupy(m.mark(fullMark) - previousSize)()
+		borrow := func(ctx context.Context, bytes int64) chan error {
+			result := make(chan error, 1)
+			go func() { result <- m.borrow(ctx, bytes) }()
+			synctest.Wait()
+			return result
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		borrow(ctx, 2*previousSize)
+		second, third := borrow(t.Context(), previousSize), borrow(t.Context(), previousSize)
+		require.Empty(t, second, "it has passed an earlier one")
+		small := s.openWatch(t, []byte("small"), false)
+		s.put(t, []byte("small"), 2*optional.SmallWatchResponse) // it needs no loan
+		requireVersions(t, small, 1)
+		cancel()
+		require.NoError(t, <-second)
+		require.Empty(t, third)
+		frozen.Close()
+		require.NoError(t, <-third)
+	})
+}
+
+// If a watch had to lag for its previous values, a compaction would cancel it.
+func TestSmallRoundsLeaveRoomForPreviousValues(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		var streams []*WatchStream
+		txn := &pb.TxnRequest{}
+		for i := range 3 {
+			put := &pb.PutRequest{Key: fmt.Append(nil, i), Value: make([]byte, previousSize)}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+			streams = append(streams, s.openWatch(t, put.Key, true))
+		}
+		defer s.occupy(s.memory.mark(2))()
+		for i := range 5 {
+			if i == 1 {
+				require.NoError(t, s.catchUpAll())
+			}
+			s.apply(t, txn)
+			for _, w := range streams {
+				require.Zero(t, s.lagging, "after write %d", i)
+				must.Get(w.Next(t.Context()))(t)
+			}
+			for _, w := range streams {
+				w.awaitIdle(t)
+			}
+			synctest.Wait()
+		}
 	})
 }
