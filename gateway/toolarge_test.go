@@ -54,6 +54,9 @@ func TestRefusedResponseIsAnEvent(t *testing.T) {
 			s.fill(t, "k", 25, 100_000)
 			kv := pb.NewKVClient(s.dial(t))
 			require.Error(t, errorOf(kv.Range(t.Context(), &pb.RangeRequest{})), "another error")
+			full := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: 1}
+			must.Get(pb.NewMaintenanceClient(s.dial(t)).Alarm(t.Context(), full))(t)
+			require.ErrorContains(t, errorOf(kv.Put(t.Context(), &pb.PutRequest{Key: []byte("a")})), "ResourceExhausted")
 			call(t, s, kv)
 			events := journal.Latest(incident.Query{Kinds: []incident.Kind{incident.Memory}})
 			events = slices.DeleteFunc(events, func(e incident.Event) bool { return e.Omitted > 0 })

@@ -86,6 +86,8 @@ func TestLargeEventCountsUntilTheClientHasReadIt(t *testing.T) {
 			require.EqualValues(t, read+1, w.nexts.Load())
 			must.Get(stream.Recv())(t)
 		}
+		synctest.Wait()
+		assert.Equal(t, 1, s.LargeEncodings())
 		assert.Zero(t, *w.budget.Load())
 		assert.Less(t, s.Unread(), int64(10_000), "it takes the memory of lists")
 		node.SetLeader(proto.NoServer)
@@ -165,5 +167,14 @@ func TestUnreadWatchesAreClosedOnlyIfTheyExceedTheMemory(t *testing.T) {
 		assert.Equal(t, "[false false false false false]", closedAfter(time.Minute, 0))
 		assert.Equal(t, "[false false false true true]", closedAfter(300*time.Millisecond, 5<<20))
 		assert.Equal(t, "[false false true true true]", closedAfter(time.Minute, 1<<30))
+	})
+}
+
+// The console's calls have no connection of their own.
+func TestClientInsideTheProcessGetsLargeEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := startEndless(t, 200_000)
+		stream := must.Get(pb.NewWatchClient(s.InsideConn()).Watch(t.Context()))(t)
+		assert.Len(t, must.Get(stream.Recv())(t).Events, 1)
 	})
 }

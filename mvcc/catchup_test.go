@@ -167,3 +167,17 @@ func TestOneRecentRevisionNeedsNoRound(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, out, 1)
 }
+
+func TestResponseKeepsOnlyItsOwnEventsInMemory(t *testing.T) {
+	s := newTestStore(t, Options{})
+	hub := NewHub(s.Revision())
+	for id := range StreamID(2) {
+		res := mustApply(t, s.Store, put("k", "v", 0))
+		must.Get(hub.Publish(res.Revision, res.Events, s.Store))(t)
+		hub.Create(id, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
+	}
+	out, _, err := hub.StartCatchUp(s.Store)
+	require.NoError(t, err)
+	require.Len(t, out, 2, "short backlogs need no round")
+	assert.NotSame(t, &out[0].Events[1], &out[1].Events[0])
+}

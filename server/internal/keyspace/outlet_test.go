@@ -211,8 +211,9 @@ func TestOnlyLargeValuesAreOmitted(t *testing.T) {
 }
 
 // deferRevision queues a revision of small and large values without the latter.
-func deferRevision(t *testing.T, s *Service, sizes ...int) (w *WatchStream, revision int64) {
-	w = s.OpenWatches()
+func deferRevision(t *testing.T, s *Service, sizes ...int) *WatchStream {
+	s.put(t, []byte{'r', 0}, 2000)
+	w := s.OpenWatches()
 	w.Create(&pb.WatchCreateRequest{Key: []byte("r"), RangeEnd: []byte("s"), PrevKv: true})
 	must.Get(w.Next(t.Context()))(t)
 	txn := &pb.TxnRequest{}
@@ -220,20 +221,22 @@ func deferRevision(t *testing.T, s *Service, sizes ...int) (w *WatchStream, revi
 		put := &pb.PutRequest{Key: []byte{'r', byte(i)}, Value: make([]byte, size)}
 		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 	}
-	return w, s.apply(t, txn)
+	s.apply(t, txn)
+	return w
 }
 
 func TestDeferredRevisionArrivesWhole(t *testing.T) {
 	withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
 		sizes := []int{1, stepBytes, 2, stepBytes, stepBytes, 2000, 3}
-		w, _ := deferRevision(t, s, sizes...)
+		w := deferRevision(t, s, sizes...)
+		w.Progress()
 		responses := must.Get(w.Next(t.Context()))(t)
 		var got []int
 		for _, e := range responses[0].Events {
 			got = append(got, len(e.Kv.Value))
 		}
 		assert.Equal(t, sizes, got)
-		w.awaitIdle(t)
+		must.Get(w.Next(t.Context()))(t)
 		assert.Empty(t, responses[0].Events, "the stream keeps values that it no longer counts")
 	})
 }
@@ -245,6 +248,7 @@ func TestDeferredRevisionThatCannotBeReadIsNotSent(t *testing.T) {
 			s.apply(t, &pb.CompactionRequest{Revision: s.put(t, []byte("other"), 0)})
 		},
 		"another key space": func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.Kv.ModRevision++ },
+		"a lost key":        func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.Kv.Key = []byte("x") },
 		"keys differ":       func(_ *testing.T, s *Service, _ *mvccpb.Event) { s.differs.Store(true) },
 		"shutdown": func(_ *testing.T, s *Service, _ *mvccpb.Event) {
 			s.state.Lock()
@@ -253,7 +257,7 @@ func TestDeferredRevisionThatCannotBeReadIsNotSent(t *testing.T) {
 		},
 	} {
 		withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
-			w, _ := deferRevision(t, s, 2000, 1, previousSize, 1)
+			w := deferRevision(t, s, 2000, 1, previousSize, 1)
 			fault(t, s, w.waiting[0].Events[0])
 			responses, err := w.Next(t.Context())
 			if name == "compaction" {

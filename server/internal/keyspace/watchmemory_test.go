@@ -290,14 +290,15 @@ func TestSmallRoundsLeaveRoomForPreviousValues(t *testing.T) {
 		var streams []*WatchStream
 		txn := &pb.TxnRequest{}
 		for i := range 3 {
-			put := &pb.PutRequest{Key: fmt.Append(nil, i), Value: make([]byte, previousSize)}
+			put := &pb.PutRequest{Key: fmt.Append(nil, i), Value: make([]byte, 600_000)}
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 			streams = append(streams, s.openWatch(t, put.Key, true))
 		}
-		defer s.occupy(s.memory.mark(2))()
 		for i := range 5 {
 			if i == 1 {
+				release := s.occupy(s.memory.mark(2))
 				require.NoError(t, s.catchUpAll())
+				release()
 			}
 			s.apply(t, txn)
 			for _, w := range streams {

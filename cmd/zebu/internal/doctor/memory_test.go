@@ -23,6 +23,7 @@ func TestRefusedResponsesAreReportedUntilARestart(t *testing.T) {
 		entry(2, incident.Start, "", ""),
 		entry(2, incident.Memory, "/a", "second"),
 		entry(2, incident.Memory, "/c", "third"),
+		entry(2, incident.LeaseExpired, "/d", "another kind"),
 		{Server: 2, Event: incident.Event{Kind: incident.Memory, Omitted: 3}},
 	}
 	all := Check(state)
