@@ -19,9 +19,9 @@ import (
 // stepBytes limits the values that a stream reads while it holds the state lock.
 const stepBytes = 256 << 10
 
-// Reasons for cancelling a watch.
+// Reasons for cancelling a watch. The hub gives the first one too.
 const (
-	reasonCompacted = "zebu: values of the next revision have been compacted"
+	reasonCompacted = "zebu: the previous values of the next revision have been compacted"
 	reasonTooLarge  = "zebu: the events of the next revision do not fit into memory as JSON"
 )
 
@@ -117,7 +117,7 @@ func (w *WatchStream) prepare(ctx context.Context, r *mvcc.WatchResponse) error 
 // complete reads the values that a response lacks, or replaces it with a cancellation.
 func (w *WatchStream) complete(ctx context.Context, r *mvcc.WatchResponse) (err error) {
 	r.Events = slices.Clone(r.Events) // other streams share them
-	events, compacted := r.Events, int64(0)
+	events, first, compacted := r.Events, r.Events[0].Kv.ModRevision, int64(0)
 	step := func(store *mvcc.Store) {
 		for size := 0; len(events) > 0 && size < stepBytes && err == nil; events = events[1:] {
 			events[0], err = withValues(events[0], store)
@@ -135,10 +135,14 @@ func (w *WatchStream) complete(ctx context.Context, r *mvcc.WatchResponse) (err 
 			return cmp.Or(ctx.Err(), errNoKeySpace)
 		}
 	}
-	if compacted == 0 {
+	switch {
+	case compacted == 0:
 		return err
+	case first < compacted: // as for any watch that is behind
+		w.cancelAt(r, compacted, "")
+	default:
+		w.cancelAt(r, compacted, reasonCompacted)
 	}
-	w.cancelAt(r, compacted, reasonCompacted)
 	return nil
 }
 

@@ -106,6 +106,7 @@ func TestOmittedValueSurvivesOnlyACompactionAtItsRevision(t *testing.T) {
 				require.Len(t, got.Events[0].Kv.Value, previousSize)
 			} else {
 				require.Equal(t, revision+later, got.CompactRevision)
+				require.Empty(t, got.Reason)
 			}
 		})
 	}
@@ -114,8 +115,8 @@ func TestOmittedValueSurvivesOnlyACompactionAtItsRevision(t *testing.T) {
 func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 	for _, reusesID := range []bool{false, true} {
 		withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
-			s.apply(t, &pb.PutRequest{Key: testKey})
 			revision := s.apply(t, &pb.PutRequest{Key: testKey})
+			s.apply(t, &pb.PutRequest{Key: testKey})
 			s.apply(t, &pb.CompactionRequest{Revision: revision})
 			create := &pb.WatchCreateRequest{Key: testKey, WatchId: 7}
 			if reusesID {
@@ -138,7 +139,7 @@ func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 				got = append(got, must.Get(w.Next(t.Context()))(t)...)
 			}
 			require.True(t, got[0].Created && !got[0].Canceled, "%+v", got[0])
-			require.Equal(t, revision+1, got[1].Events[0].Kv.ModRevision)
+			require.Equal(t, revision+2, got[1].Events[0].Kv.ModRevision)
 		})
 	}
 }
