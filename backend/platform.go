@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 )
 
@@ -13,8 +14,8 @@ var intSize = strconv.IntSize
 // the first one instead, and overwrites the beginning of the table.
 func checkPlatform() error {
 	if intSize < 64 {
-		return errors.New("a 32-bit build of zebu would corrupt the etcd keys: use a 64-bit " +
-			"build, such as amd64 or arm64, with the same data directory")
+		return fmt.Errorf("%w: a 32-bit build of zebu would corrupt the etcd keys: use a 64-bit "+
+			"build, such as amd64 or arm64, with the same files", errors.ErrUnsupported)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -19,6 +20,7 @@ func Test32BitBuildRefusesToOpen(t *testing.T) {
 	_, openErr := Open(dir, nil)
 	for _, err := range []error{openErr, Check(dir)} {
 		require.ErrorContains(t, err, "use a 64-bit build")
+		require.ErrorIs(t, err, errors.ErrUnsupported)
 		require.NotErrorIs(t, err, mvcc.ErrDamaged)
 	}
 	assert.NoDirExists(t, dir)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -23,10 +24,42 @@ const (
 	batchBytes   = 1 << 20
 )
 
+// openBackend is a variable for tests.
+var openBackend = backend.Open
+
+// keyStorage is a [backend.Shared], or [noKeys].
+type keyStorage interface {
+	mvcc.Storage
+	Import(image io.Reader) (mvcc.Meta, error)
+	Commit(b *mvcc.Batch) error
+	Close() error
+}
+
+// noKeys is the storage of a build without a backend. It takes only one record, because a backup
+// without etcd content has only the meta record.
+type noKeys struct {
+	mvcc.Memory
+	only    string // the key of that record
+	refusal error
+}
+
+func (n *noKeys) Import(r io.Reader) (mvcc.Meta, error) { return mvcc.ReadImage(r, n.Commit) }
+func (n *noKeys) Close() error                          { return nil }
+
+func (n *noKeys) Commit(b *mvcc.Batch) error {
+	for _, op := range b.Ops {
+		if n.only = cmp.Or(n.only, string(op.Key)); n.only != string(op.Key) {
+			return n.refusal
+		}
+	}
+	n.Memory.Commit(b)
+	return nil
+}
+
 // keySpace is an etcd key space in a temporary directory.
 type keySpace struct {
 	dir     string
-	backend *backend.Shared
+	backend keyStorage
 	store   *mvcc.Store // nil before open
 }
 
@@ -35,7 +68,10 @@ func newKeySpace() (*keySpace, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := backend.Open(filepath.Join(dir, "etcd"), zap.NewNop())
+	b, err := openBackend(filepath.Join(dir, "etcd"), zap.NewNop())
+	if errors.Is(err, errors.ErrUnsupported) {
+		return &keySpace{dir: dir, backend: &noKeys{refusal: err}}, nil
+	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}

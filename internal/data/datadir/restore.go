@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strconv"
 
 	"go.uber.org/zap"
 
@@ -47,6 +48,9 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 	return moveIntoPlace(vfs.Guarded, cfg, tmp, cfg.DataDir)
 }
 
+// intSize is a variable for tests.
+var intSize = strconv.IntSize
+
 // WriteRestoredTo writes the version-2 that the server of cfg needs into the empty directory dir.
 func WriteRestoredTo(ctx context.Context, cfg *conf.Config, r *backup.Restored, dir string) error {
 	own := *cfg
@@ -54,7 +58,8 @@ func WriteRestoredTo(ctx context.Context, cfg *conf.Config, r *backup.Restored, 
 	if err := writeRestoredTree(&own, r); err != nil {
 		return err
 	}
-	if cfg.Etcd.Addr.IsSet() {
+	// A 32-bit build cannot write keys. A server creates an unused key space itself.
+	if cfg.Etcd.Addr.IsSet() && (intSize == 64 || r.Revision > 1) {
 		if err := writeRestoredKeys(ctx, &own, r); err != nil {
 			return err
 		}
