@@ -9,3 +9,6 @@ func limitUnsent(net.Conn) {}
 
 // AllowUnsent does nothing, because there is no limit to remove.
 func AllowUnsent(net.Conn) {}
+
+// DiscardUnsent returns false, because only Linux tells unsent data from data in flight.
+func DiscardUnsent(net.Conn) bool { return false }

@@ -125,7 +125,7 @@ func (s *Set) sendAway(selects func(*conn) bool) {
 	s.each(func(c *conn) {
 		if c.timeout != 0 && !c.dead && selects(c) {
 			c.noteCause(errNoProgress)
-			c.closeLocked()
+			c.cutOff()
 		}
 	})
 }

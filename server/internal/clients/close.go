@@ -3,6 +3,8 @@ package clients
 import (
 	"net"
 	"time"
+
+	"zebu/internal/sys/sock"
 )
 
 // drainTime is how long the server waits for the client to close its side of the connection, after
@@ -74,11 +76,23 @@ func (o *outbox) closeAfterFlush() {
 }
 
 // closeSoon is closeAfterFlush for a session that may have ended, or may expire soon. Its client
-// takes each message as a sign that it still holds its locks.
+// takes each message as a sign that it still holds its locks, so the kernel must stop sending too.
 func (o *outbox) closeSoon() {
 	if !o.dead {
 		o.closeWithin(lastOutputTime)
+		o.isCutOff = true
+		time.AfterFunc(lastOutputTime, func() {
+			if sock.DiscardUnsent(o.raw) {
+				o.raw.Close()
+			}
+		})
 	}
+}
+
+// cutOff is closeSoon without any time for the output. The caller holds o.mu.
+func (o *outbox) cutOff() {
+	o.isCutOff = true
+	o.closeLocked()
 }
 
 func (o *outbox) closeWithin(d time.Duration) {

@@ -27,6 +27,11 @@ func shrinkBuffer[S ~int | ~uintptr](set func(S, int, int, int) error, fd uintpt
 // the client does not read.
 func dialSlow(t *testing.T, s *testServer) net.Conn {
 	t.Helper()
+	return dialSlowAt(t, s.Addr())
+}
+
+func dialSlowAt(t *testing.T, addr net.Addr) net.Conn {
+	t.Helper()
 	d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
 		cerr := raw.Control(func(fd uintptr) { err = shrinkBuffer(syscall.SetsockoptInt, fd) })
@@ -35,7 +40,7 @@ func dialSlow(t *testing.T, s *testServer) net.Conn {
 		}
 		return err
 	}}
-	c, err := d.DialContext(t.Context(), "tcp", s.Addr().String())
+	c, err := d.DialContext(t.Context(), "tcp", addr.String())
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	require.NoError(t, c.SetDeadline(time.Now().Add(zktest.Timeout)))

@@ -103,7 +103,7 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 		c.eventBytes += size
 		if c.eventBytes > eventHighWater {
 			c.noteCause(errUnreadEvents)
-			c.closeLocked()
+			c.cutOff()
 			return
 		}
 	}

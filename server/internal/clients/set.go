@@ -232,7 +232,7 @@ func (s *Set) Shed(percentage int) (closed int) {
 	s.each(func(c *conn) {
 		if !c.word && !c.dead && rand.IntN(100) < percentage {
 			c.noteCause(errSentAway)
-			c.closeLocked()
+			c.cutOff()
 			closed++
 		}
 	})
