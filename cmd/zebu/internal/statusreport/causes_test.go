@@ -29,8 +29,8 @@ import (
 func TestTwoServersWithOneID(t *testing.T) {
 	const want = "a:1 and b:1 both have the id 2"
 	for _, c := range []struct {
-		a, b     status.Mode
-		isNotOne bool
+		a, b  status.Mode
+		warns bool
 	}{
 		{status.Follower, Looking, true},
 		{status.Follower, status.Leader, true},
@@ -46,8 +46,10 @@ func TestTwoServersWithOneID(t *testing.T) {
 			{Address: "b:1", Role: c.b, ID: new(int64(2))},
 		}}
 		r.checkIDs()
-		if assert.Equal(t, c.isNotOne, len(r.Problems) == 1, "%v: %q", c, r.Problems) && c.isNotOne {
-			assert.Contains(t, r.Problems[0], want)
+		assert.Empty(t, r.Problems, "the servers may be correct")
+		if assert.Equal(t, c.warns, len(r.Warnings) == 1, "%v: %q", c, r.Warnings) && c.warns {
+			assert.Contains(t, r.Warnings[0], want)
+			assert.NotContains(t, r.Warnings[0], "stop")
 		}
 	}
 	member := func(role string) string {
@@ -57,7 +59,7 @@ func TestTwoServersWithOneID(t *testing.T) {
 		})
 	}
 	out, healthy := report(t, []string{member("leader"), member("follower")}, false)
-	assert.False(t, healthy)
+	assert.True(t, healthy, "they may be in two ensembles")
 	assert.Contains(t, out, "both have the id 2")
 }
 

@@ -166,8 +166,8 @@ func (r *Report) checkServer(s *Server) {
 	}
 }
 
-// checkIDs finds servers that report the same id. Two rows with the same role in a quorum can be
-// two addresses of one server.
+// checkIDs warns about servers that report the same id. They can also be in two ensembles, or be
+// two addresses of one server, which is likely if they have the same role in a quorum.
 func (r *Report) checkIDs() {
 	first := map[int64]Server{}
 	for _, s := range r.Servers {
@@ -177,8 +177,8 @@ func (r *Report) checkIDs() {
 		if other, seen := first[*s.ID]; !seen {
 			first[*s.ID] = s
 		} else if s.Role != other.Role || s.Role == Looking {
-			r.problem("%s and %s both have the id %d: stop the one whose myid file does not match "+
-				"its server line, and correct that file", other.Address, s.Address, *s.ID)
+			r.warn("%s and %s both have the id %d: if they are two servers of one ensemble, "+
+				"check their myid files against their server lines", other.Address, s.Address, *s.ID)
 		}
 	}
 }
