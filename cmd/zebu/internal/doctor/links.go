@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/internal/incident"
@@ -27,6 +28,8 @@ func (all *findings) checkDrops(entries []incident.Entry) {
 			continue
 		case e.Kind == incident.Link && e.Facts["peer"] != "" && e.Millis > 0: // it was silent
 			what = fmt.Sprintf("server %s dropped server %s", server, e.Facts["peer"])
+		case strings.Contains(e.Text, "this server observes"):
+			continue // an observer also rejoins whenever its master restarts
 		case e.Kind == incident.Election && epoch != "":
 			what = fmt.Sprintf("server %s joined leader %s in epoch %s",
 				server, e.Facts["leader"], epoch)

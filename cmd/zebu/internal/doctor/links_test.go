@@ -23,7 +23,7 @@ func TestRepeatedDropsAreAWarning(t *testing.T) {
 		return entry(3, incident.Link, text, map[string]string{"peer": peer})
 	}
 	rejoin := func(server proto.ServerID, epoch string) incident.Entry {
-		return entry(server, incident.Election, "now serving", map[string]string{"leader": "3", "epoch": epoch})
+		return entry(server, incident.Election, "now serving: this server follows server 3", map[string]string{"leader": "3", "epoch": epoch})
 	}
 	const why = "link closed: dropped server 1: server 1 has been unresponsive on its quorum link"
 	drop, back := link(why, "1"), rejoin(1, "7")
@@ -31,6 +31,8 @@ func TestRepeatedDropsAreAWarning(t *testing.T) {
 	old, routine, other, suspended := drop, back, drop, drop
 	other.Facts, suspended.Facts = map[string]string{"peer": "2"}, nil
 	old.Time, routine.Routine = time.Now().Add(-70*time.Minute), true
+	observer := rejoin(6, "7")
+	observer.Text = "now serving: this server observes server 3 in epoch 7"
 	thrice := func(e ...incident.Entry) []incident.Entry { return slices.Repeat(e, 3) }
 	for name, c := range map[string]struct {
 		entries []incident.Entry
@@ -42,6 +44,7 @@ func TestRepeatedDropsAreAWarning(t *testing.T) {
 		"other followers":       {[]incident.Entry{drop, drop, other, back, back, rejoin(2, "7")}, ""},
 		"elections":             {[]incident.Entry{back, back, rejoin(1, "8")}, ""},
 		"restarts":              {thrice(link("link lost: server 1 closed the connection or exited", "1")), ""},
+		"restarts of masters":   {thrice(observer), ""},
 		"suspensions":           {thrice(suspended), ""},
 		"lost leaders":          {thrice(entry(1, incident.Election, "lost leader 3", nil)), ""},
 	} {
