@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/proto"
@@ -44,7 +46,11 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 		c.Connect(zktest.LongSession)
 		c.Must(1, proto.OpSetData, zktest.Set("/", large))
 
-		wait.Until(t, "a reason", func() bool { return s.problemText() != "" })
+		wait.Until(t, "the outage", func() bool { return !s.Server.Server().Serving })
+		time.Sleep(2 * time.Second)
+		lost := fmt.Sprintf("^lost leader %d: ", leader.ID())
+		assert.Regexp(t, lost, s.problemText(), "during its first attempt")
+		wait.Until(t, "its failure", func() bool { return strings.HasPrefix(s.problemText(), "cannot") })
 		for range 60 { // during and between its further attempts
 			assert.Regexp(t, fmt.Sprintf("^cannot join elected leader %d: .* quorum link .*MTU",
 				leader.ID()), s.problemText())
@@ -61,7 +67,7 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 		c.Must(1, proto.OpSetData, zktest.Set("/", large))
 		wait.Until(t, "the next outage", func() bool { return !s.Server.Server().Serving })
 		time.Sleep(2 * time.Second)
-		assert.Empty(t, s.problemText(), "the reason of an earlier outage")
+		assert.Regexp(t, "^lost leader ", s.problemText(), "the reason of this outage")
 	})
 }
 
@@ -69,7 +75,7 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 func TestMemberWithoutQuorumBlamesNoPort(t *testing.T) {
 	for setting, want := range map[string]string{
 		"":                        "^No quorum: [^;]*$",
-		"zebu.fastFailover=false": "^$",
+		"zebu.fastFailover=false": "^lost leader [^;]* or exited$",
 	} {
 		memnet.Run(t, setting, func(t *testing.T) {
 			leader, a, b := startHangingEnsemble(t, setting)
@@ -103,5 +109,33 @@ func TestMemberNamesBlockedElectionPort(t *testing.T) {
 		repair()
 		wait.Until(t, "service", func() bool { return s.Server.Server().Serving })
 		assert.Empty(t, s.problemText())
+	})
+}
+
+// The operator must not look for a fault at the leader when an observer's master has stopped.
+func TestObserverNamesTheMasterThatItHasLost(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := editedConfigs(t, 4, func(text string) string {
+			return regexp.MustCompile(`(server\.4=[^;]*);`).ReplaceAllString(text, "$1:observer;") +
+				"zebu.fastFailover=false" // with it, a new observer skips servers that it has not heard yet
+		})
+		for _, cfg := range configs {
+			cfg.Etcd.Addr = conf.HostPort{} // with it, an observer needs the leader
+			cfg.Quorum.ObserverMasterPort = memnet.Ports(t, 1)
+		}
+		leader, followers := startHangingMembers(t, configs[:3])
+		master := followers[0]
+		configs[3].Quorum.ObserverMasterPort = master.env.Config.Quorum.ObserverMasterPort
+		option, logs := observeLogs()
+		observer := startHanging(t, configs[3], option)
+		awaitRoles(t, []*hangingServer{leader, master, observer})
+		tried := logs.FilterMessage("syncing from an observer master").All()
+		require.NotEmpty(t, tried)
+		id := tried[len(tried)-1].ContextMap()["server"] // all have the same host here
+
+		require.NoError(t, master.stop())
+		wait.Until(t, "the event", func() bool { return logs.FilterMessageSnippet("lost leader").Len() > 0 })
+		assert.Contains(t, logs.FilterMessageSnippet("lost leader").All()[0].Message,
+			fmt.Sprintf(": server %d closed the connection", id))
 	})
 }

@@ -39,7 +39,7 @@ type timeline struct {
 
 	waitingSince proto.Millis // when this leader began to wait for its quorum, or 0
 	lookingSince proto.Millis // when the last role ended
-	// failedRole says why the last role ended before it served. It is "" if that is out of date.
+	// failedRole says why the last role ended. It is "" if that was routine, or is out of date.
 	failedRole string
 }
 
@@ -194,7 +194,8 @@ func (s *Set) recordRole(r *replica.Role) {
 	role := s.describeRole()
 	if t.serving {
 		s.beginOutage(in.Text, in.Routine)
-	} else if !in.Routine {
+	}
+	if !in.Routine {
 		t.failedRole = explainFailedRole(role + ": " + in.Text)
 	}
 	in.Kind, in.Text = incident.Election, role+": "+in.Text
@@ -241,7 +242,11 @@ func (s *Set) explainEnd(err error) incident.Event {
 	case errors.Is(err, zab.ErrResigned), errors.Is(err, zab.ErrLinkDown) && s.member.ChangesRole():
 		in.Text, in.Routine = "reconfiguration", true
 	case errors.Is(err, zab.ErrLinkDown) && t.lostBy != nil:
-		in.Text = s.describeLoss(t.leader, t.lostBy)
+		peer := t.leader
+		if s.role == proto.Observing {
+			peer = s.masters.id
+		}
+		in.Text, in.Facts["peer"] = s.describeLoss(peer, t.lostBy), serverKey(peer)
 	case errors.Is(err, zab.ErrSilence):
 		in.Text, in.Millis = s.describeSilence(t.leader)
 	case errors.Is(err, zab.ErrNoQuorum):

@@ -12,7 +12,7 @@ import (
 // cannotJoin is a key in env.Problems. It sorts after those of more specific problems.
 const cannotJoin = "why it does not serve"
 
-// explainFailedRole returns the problem of a member whose role has ended before it could serve.
+// explainFailedRole returns the problem of a member whose role has ended with this event.
 func explainFailedRole(event string) string {
 	if strings.Contains(event, sendsHeartbeats) {
 		return event + ". Check the MTU and the firewalls between these servers; see " +
