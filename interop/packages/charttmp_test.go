@@ -25,7 +25,7 @@ extraVolumeMounts: [{name: tmp, mountPath: /tmp}]
 
 	text, err = renderValues(t, usersTmp+`
 extraEnv: [{name: TMPDIR, value: /tmp}]
-podAnnotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: "tmp,zebu-tmp"}`)
+podAnnotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp}`)
 	require.NoError(t, err, text)
 	assert.Equal(t, 2, strings.Count(text, "TMPDIR"), "in the two pods")
 	assert.Equal(t, 1, strings.Count(text, "safe-to-evict-local-volumes"))

@@ -22,8 +22,11 @@ spec:
       annotations:
         checksum/config: {{ include "zebu.config" . | sha256sum | quote }}
         {{- /* An emptyDir would otherwise keep the autoscaler from removing the pod's node. */}}
-        {{- $own := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "zebu-tmp" }}
-        {{- include "zebu.strings" (mergeOverwrite $own (.Values.podAnnotations | default dict)) | indent 8 }}
+        {{- $key := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
+        {{- $annotations := .Values.podAnnotations | default dict | deepCopy }}
+        {{- $volumes := get $annotations $key | default "" | toString | splitList "," }}
+        {{- $volumes = append $volumes "zebu-tmp" | compact | uniq | join "," }}
+        {{- include "zebu.strings" (set $annotations $key $volumes) | indent 8 }}
     spec:
       {{- include "zebu.pod" . | nindent 6 }}
       {{- with include "zebu.serviceAccount" . }}
