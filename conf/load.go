@@ -3,6 +3,7 @@ package conf
 import (
 	_ "embed"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -239,8 +240,8 @@ func (l *loader) apply() {
 			l.warn(set.Source, d.name, withCause(err.Error(), set.Value))
 		case d.isLenient:
 			delete(l.c.settings, d.name)
-			l.warn(set.Source, d.name, withCause("is not a whole number without a unit, so the "+
-				"default of "+v.String()+" applies, as in ZooKeeper", set.Value))
+			l.warn(set.Source, d.name, fmt.Sprintf("%q is ignored, so the default of %s applies: %s",
+				clip(set.Value), v, withCause(err.Error(), set.Value)))
 		default:
 			l.fail(set.Source, d.name, set.Value, withCause(err.Error(), set.Value))
 		}

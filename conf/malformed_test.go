@@ -15,8 +15,10 @@ func TestMalformedTuningUsesTheDefault(t *testing.T) {
 		return Load(envDir(t, files, nil))
 	}
 	for line, want := range map[string]string{
-		"preAllocSize=64M":  "the default of 65536 applies",
+		"preAllocSize=64M":  `"64M" is ignored, so the default of 65536 applies: expected a whole number`,
 		"snapCount=100,000": "the default of 100000 applies",
+		"snapCount=3000000000": `"3000000000" is ignored, so the default of 100000 applies: ` +
+			"expected a whole number from -2147483648 to 2147483647",
 	} {
 		c, err := load(line)
 		require.NoError(t, err, line)

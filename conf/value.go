@@ -34,7 +34,7 @@ type intValue[T number] struct {
 func (v intValue[T]) set(text string) error {
 	n, err := parseInt(text)
 	if err != nil || n < v.min || n > v.max {
-		if v.max >= math.MaxInt32 {
+		if v.max >= math.MaxInt32 && n <= v.max {
 			return expected(fmt.Sprintf("a whole number, %d or more", v.min))
 		}
 		return expected(fmt.Sprintf("a whole number from %d to %d", v.min, v.max))
