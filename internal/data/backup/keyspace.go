@@ -48,7 +48,8 @@ func (n *noKeys) Close() error                          { return nil }
 
 func (n *noKeys) Commit(b *mvcc.Batch) error {
 	for _, op := range b.Ops {
-		if n.only = cmp.Or(n.only, string(op.Key)); n.only != string(op.Key) {
+		n.only = cmp.Or(n.only, string(op.Key))
+		if n.only != string(op.Key) {
 			return n.refusal
 		}
 	}

@@ -23,7 +23,9 @@ func TestKernelStopsFeedingClientThatIsCutOff(t *testing.T) {
 	takeOver := func(t *testing.T, s *tlsServer, _ *clients.Set, session proto.ConnectResponse) {
 		other := &zktest.Client{T: t, Conn: dialSlow(t, s.testServer)}
 		other.Send((&proto.ConnectRequest{
-			Timeout: zktest.LongSession, SessionID: session.SessionID, Passwd: session.Passwd,
+			Timeout:   zktest.LongSession,
+			SessionID: session.SessionID,
+			Passwd:    session.Passwd,
 		}).Append(nil))
 		_, err := other.Conn.Read(make([]byte, 100))
 		require.NoError(t, err)
