@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -54,25 +56,32 @@ func (s *Server) recordTooLarge(ctx context.Context, fullMethod string, request 
 		return
 	}
 	client, method := clientOf(ctx), path.Base(fullMethod)
-	what, keys := describeRequest(request)
+	what, keys := describeRequest(withoutCompares(request))
 	s.Incidents.Journal.RecordRepeated(incident.Memory, client, method+what, func() incident.Event {
-		users, atLeast := s.usersOf(ctx), "at least "
+		users, facts := s.usersOf(ctx), map[string]string{"operation": method}
+		need, limit := "it needs more than the %[2]d MiB that responses may use", ""
 		if e.isWhole {
-			atLeast = ""
+			container, goLimit := e.neededMiB()
+			need = "it needs %d MiB, and responses may use %d MiB"
+			limit = fmt.Sprintf(" to at least %d MiB (GOMEMLIMIT=%dMiB)", container, goLimit)
+			facts["memoryLimitMiB"] = strconv.FormatInt(container, 10)
 		}
-		container, goLimit := e.neededMiB()
 		return incident.Event{
-			Text: fmt.Sprintf("the response to etcd %s%s from %s was refused: it needs %s%d MiB, "+
-				"and responses may use %d MiB. Raise the memory limit to at least %d MiB "+
-				"(GOMEMLIMIT=%dMiB), or read it in pages", method, what, incident.Who(client, users),
-				atLeast, e.size>>20+1, e.limit>>20, container, goLimit),
+			Text: fmt.Sprintf("the response to etcd %s%s from %s was refused: %s. Raise the memory "+
+				"limit%s, or read it in pages", method, what, incident.Who(client, users),
+				fmt.Sprintf(need, e.size>>20+1, e.limit>>20), limit),
 			Etcd:  true,
 			Users: users,
 			Paths: keys,
-			Facts: map[string]string{
-				"operation":      method,
-				"memoryLimitMiB": strconv.FormatInt(container, 10),
-			},
+			Facts: facts,
 		}
 	})
+}
+
+// withoutCompares makes the description of a transaction name an operation, which has a response.
+func withoutCompares(request any) any {
+	if txn, ok := request.(*pb.TxnRequest); ok {
+		return &pb.TxnRequest{Success: slices.Concat(txn.Success, txn.Failure)}
+	}
+	return request
 }

@@ -33,15 +33,17 @@ func TestRefusedResponseIsAnEvent(t *testing.T) {
 			}
 		},
 		"Txn k up to l from local was refused: " + whole: func(t *testing.T, _ *server, kv pb.KVClient) {
-			require.Error(t, errorOf(kv.Txn(t.Context(), txnOf(prefixOf("k"), 1))))
+			txn := txnOf(prefixOf("k"), 1)
+			txn.Compare = []*pb.Compare{{Key: []byte("lock")}}
+			require.Error(t, errorOf(kv.Txn(t.Context(), txn)))
 		},
 		"DeleteRange k up to l from local was refused: " + whole: func(t *testing.T, _ *server, kv pb.KVClient) {
 			require.Error(t, errorOf(kv.DeleteRange(t.Context(), deletion)))
 		},
-		"Range k up to l from local was refused: it needs at least 2 MiB": func(t *testing.T, _ *server, kv pb.KVClient) {
+		"Range k up to l from local was refused: it needs more than the 1 MiB that responses may use. Raise the memory limit, or": func(t *testing.T, _ *server, kv pb.KVClient) {
 			require.Error(t, errorOf(kv.Range(t.Context(), filtered)))
 		},
-		"DeleteRange k up to l from local was refused: it needs at least 2 MiB": func(t *testing.T, s *server, _ pb.KVClient) {
+		"DeleteRange k up to l from local was refused: it needs more than the 1 MiB that responses may use. Raise the memory limit, or": func(t *testing.T, s *server, _ pb.KVClient) {
 			body := strings.NewReader(`{"key": "aw==", "range_end": "bA==", "prev_kv": true}`)
 			must.Get(readAll(must.Get(s.web(t).Post("http://inside/v3/kv/deleterange", "", body))(t).Body))(t)
 		},
