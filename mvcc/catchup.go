@@ -13,6 +13,7 @@ const (
 	maxRoundWork      = 64 << 10 // revisions, or recent events, times watches
 	maxRoundBytes     = 4 << 20  // bytes of values, and again of previous values
 	minRoundBytes     = 64 << 10 // the same, while memory is short
+	maxTightEvents    = 128      // events of a watch, while no memory is left
 )
 
 // maxFinishBytes limits the previous values that one FinishCatchUp reads.
@@ -26,7 +27,8 @@ type CatchUp struct {
 	completed int // the number of backlogs that need no more previous values
 	history   []Changes
 	isRead    bool
-	limit     int // bytes of values, and again of each backlog's previous values
+	isTight   bool // no memory is left
+	limit     int  // bytes of values, and again of each backlog's previous values
 	prev      prevCache
 	prevBytes int64 // the size of the previous values that have been read
 }
@@ -42,14 +44,15 @@ type CatchUp struct {
 // Watches beyond the limits of a round are left for the next call. If the last round is unfinished,
 // it only returns that one, and the other watches wait.
 //
-// If the CatchUp is nil, the next call is due when a stream is unblocked or a watch starts to lag.
+// If the CatchUp is nil, the next call is due when a stream is unblocked, a watch starts to lag, or
+// [Hub.LimitPrevious] gives room again.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	if round := h.unfinished; round != nil {
 		h.unfinished = nil
 		return nil, round, nil
 	}
 	var out []WatchResponse
-	job := &CatchUp{}
+	job := &CatchUp{isTight: h.room <= 0}
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
 	taken, work, isFull := 0, 0, false
@@ -58,12 +61,14 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			continue
 		}
 		hasRoom := taken < maxRoundWatches && work < maxRoundWork
-		if w.stream.blocked || !hasRoom {
-			isFull = isFull || !w.stream.blocked
+		waits := w.stream.blocked || (w.needsRoom && job.isTight)
+		if waits || !hasRoom {
+			isFull = isFull || !waits
 			left = append(left, w)
 			continue
 		}
 		taken++
+		w.needsRoom = false
 		mayLackPrevious := w.options&withPrev != 0 && w.next == s.meta.Scheduled
 		switch {
 		case w.next < s.meta.Scheduled:
@@ -147,9 +152,10 @@ func (h *Hub) deliverRecent(
 	backlogs := backlogsOf(watchers)
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
-	budget, limit := h.limits.previousBytes, h.roundBytes(backlogs)
+	budget, limit := int(min(int64(h.limits.previousBytes), h.room)), h.roundBytes(backlogs)
 	for _, b := range backlogs {
-		if b.exceeds(limit) || !prev.tryReserve(b.incomplete, &budget) {
+		hasTooMany := h.room <= 0 && len(b.missed()) > maxTightEvents
+		if hasTooMany || b.exceeds(limit) || !prev.tryReserve(b.incomplete, &budget) {
 			tooCostly = append(tooCostly, b.watchers...)
 			continue
 		}
@@ -173,6 +179,12 @@ func (c *CatchUp) Read(view View) (err error) {
 		}
 	}
 	collectEvents(c.backlogs, c.history)
+	for _, b := range c.backlogs {
+		if missed := b.missed(); c.isTight && len(missed) > maxTightEvents {
+			b.endBefore(missed[maxTightEvents].Kv.ModRevision)
+			b.needsRoom = len(b.missed()) == 0
+		}
+	}
 	c.isRead = true
 	return nil
 }
@@ -202,6 +214,9 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 	for _, b := range c.backlogs {
 		if !b.isNeeded(s) {
 			continue
+		}
+		for _, w := range b.watchers {
+			w.needsRoom = b.needsRoom
 		}
 		out = h.deliver(out, b, min(c.to, b.end-1))
 		if b.reason != "" {

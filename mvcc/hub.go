@@ -100,6 +100,7 @@ type watcher struct {
 	progress      bool
 	fragment      bool
 	removed       bool
+	needsRoom     bool // its next revision has more than maxTightEvents
 }
 
 // watchOptions distinguishes watches of the same keys: by their filters, and by whether they need

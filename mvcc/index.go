@@ -48,6 +48,23 @@ func (x *index) findKey(key []byte, rev int64) (v version, ok bool) {
 	return version{}, false
 }
 
+// findPut returns the version that a revision has put.
+func (x *index) findPut(key []byte, rev int64) (v version, ok bool) {
+	e := x.keys.get(key)
+	if e == nil {
+		return version{}, false
+	}
+	if v, ok := x.find(e, rev); ok {
+		return v, v.main == rev
+	}
+	for old := x.replaced.at(e.older); old != nil && old.main >= rev; old = x.replaced.at(old.older) {
+		if old.main == rev && !old.tombstone {
+			return old.version, true
+		}
+	}
+	return version{}, false
+}
+
 // put adds a change to an entry, during [tree.update]. It creates the key if it does not exist.
 func (x *index) put(e *entry, v version) {
 	x.replace(e, v)

@@ -233,6 +233,18 @@ func (s *Store) PrevKV(key []byte, rev int64) (*mvccpb.KeyValue, error) {
 	return s.fetch(view, v)
 }
 
+// PutAt returns a key as a revision has put it, even if that revision then deleted it. It returns
+// nil if there is no such put, or if a compaction has removed it.
+func (s *Store) PutAt(key []byte, rev int64) (*mvccpb.KeyValue, error) {
+	v, ok := s.index.findPut(key, rev)
+	if !ok || rev < s.meta.Scheduled {
+		return nil, nil
+	}
+	view := s.storage.View()
+	defer view.Close()
+	return s.fetch(view, v)
+}
+
 // findPrevious returns the version that PrevKV reads, if there is one.
 func (s *Store) findPrevious(key []byte, rev int64) (v version, ok bool) {
 	if rev-1 < s.meta.Scheduled {

@@ -14,7 +14,8 @@ const (
 // CountedWatches are gateway.Watches that limit the memory of all streams together.
 type CountedWatches interface {
 	// Holdings returns about how many bytes the end of this stream would free, and how many all
-	// streams hold or wait for beyond their limit. It may be called at any time, and never hangs.
+	// streams hold or wait for beyond their limit; 0 unless some lack memory. It may be called at
+	// any time, and never hangs.
 	Holdings() (own, excess int64)
 }
 

@@ -97,7 +97,20 @@ func TestWatchGrid(t *testing.T) {
 	}...))
 }
 
-func runWatchCells(t *testing.T, cells []watchCell) {
+// TestWatchersOfAHugeRevision has slow watchers that resume before the deletion of many keys, which
+// each must get in one response.
+func TestWatchersOfAHugeRevision(t *testing.T) {
+	level.NeedLong(t)
+	runCells(t, (*watchGroup).runDeletion, []watchCell{
+		{resumingSlow, usualWatchers, false, true, 1000, "gRPC"},
+		{resumingSlow, usualWatchers, false, true, smallValue, "gRPC"},
+		{resumingSlow, usualWatchers, false, true, smallValue, "JSON"},
+	})
+}
+
+func runWatchCells(t *testing.T, cells []watchCell) { runCells(t, (*watchGroup).run, cells) }
+
+func runCells(t *testing.T, run func(*watchGroup), cells []watchCell) {
 	for _, cell := range cells {
 		t.Run(cell.String(), func(t *testing.T) {
 			limit := newMemoryLimit(t, containerBytes)
@@ -108,7 +121,7 @@ func runWatchCells(t *testing.T, cells []watchCell) {
 			g.addr = fmt.Sprint("127.0.0.1:", e.Member(1).EtcdPort)
 			g.free = sync.OnceFunc(func() { close(g.isFree) })
 			defer g.free()
-			limit.step("memory", g.run)
+			limit.step("memory", func() { run(g) })
 		})
 	}
 }
@@ -285,13 +298,52 @@ func (g *watchGroup) checkBystander(w *watcher) {
 	g.awaitProgress(w)
 }
 
-func (g *watchGroup) run() {
+// startBystander connects, writes the list, and returns the bystander's watch.
+func (g *watchGroup) startBystander() *watcher {
 	g.conn = g.newLink().connect(g.t)
 	for i := range 10 {
 		g.put(fmt.Sprint("/list/", i), make([]byte, largeValue))
 	}
 	g.put("/bystander", valueOf(1, largeValue))
-	bystander := g.watchAlone([]byte("/bystander"), largeValue)
+	return g.watchAlone([]byte("/bystander"), largeValue)
+}
+
+func (g *watchGroup) runDeletion() {
+	bystander, keys := g.startBystander(), 8_000_000/g.valueBytes
+	for i := range keys {
+		g.put(fmt.Sprint("/deleted/", i), make([]byte, g.valueBytes))
+	}
+	deletion := &pb.DeleteRangeRequest{Key: []byte("/deleted/"), RangeEnd: []byte("/deleted0")}
+	revision := must.Get(pb.NewKVClient(g.conn).DeleteRange(g.t.Context(), deletion))(g.t).Header.Revision
+	var readers errgroup.Group
+	for range g.watchers {
+		l := g.newLink()
+		l.rate = slowLink
+		var conn *grpc.ClientConn
+		if g.via != "JSON" {
+			conn = l.connect(g.t)
+		}
+		w := g.watch(l, conn, &pb.WatchCreateRequest{
+			Key:           deletion.Key,
+			RangeEnd:      deletion.RangeEnd,
+			PrevKv:        true,
+			StartRevision: revision,
+		})
+		readers.Go(func() error {
+			r, err := w.receive()
+			if err == nil && len(r.Events) != keys {
+				return fmt.Errorf("%d events, want %d; %q", len(r.Events), keys, r.CancelReason)
+			}
+			return err
+		})
+		g.checkBystander(bystander)
+	}
+	g.free()
+	require.NoError(g.t, readers.Wait())
+}
+
+func (g *watchGroup) run() {
+	bystander := g.startBystander()
 	g.write(1)
 	neighbour := g.watchAlone(g.key(0), g.valueBytes)
 

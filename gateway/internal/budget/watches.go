@@ -33,12 +33,13 @@ func (c *Conn) AddWatches(w optional.CountedWatches) (remove func()) {
 }
 
 // closeUnreadWatches closes connections that read at most small responses, until the remaining
-// watches fit into their memory. It begins with those whose watches hold the most. gRPC has no way
-// to take back a message, or to reset only its stream.
+// watches fit into their memory, or have one connection. It begins with those whose watches hold
+// the most. gRPC has no way to take back a message, or to reset only its stream.
 func (l *Limit) closeUnreadWatches() {
-	held, excess := map[*Conn]int64{}, int64(0)
+	held, excess, watching := map[*Conn]int64{}, int64(0), 0
 	l.mu.Lock()
 	for c := range l.conns {
+		watching += min(len(c.watches), 1)
 		if c.unreadChecks < stallChecks {
 			continue
 		}
@@ -51,10 +52,10 @@ func (l *Limit) closeUnreadWatches() {
 	l.mu.Unlock()
 	heavyFirst := func(a, b *Conn) int { return cmp.Compare(held[b], held[a]) }
 	for _, c := range slices.SortedFunc(maps.Keys(held), heavyFirst) {
-		if excess <= 0 || held[c] <= MaxSmall {
+		if excess <= 0 || watching < 2 || held[c] <= MaxSmall {
 			return
 		}
 		l.closeUnread(c, held[c])
-		excess -= held[c]
+		excess, watching = excess-held[c], watching-1
 	}
 }

@@ -12,22 +12,33 @@ func (heavyWatches) Holdings() (own, excess int64) { return 1 << 20, 1 << 20 }
 
 // A proxy's connection must survive for as long as it is not its watches that take the memory.
 func TestKeepalivesProtectAConnectionButNotItsUnreadWatches(t *testing.T) {
-	withClients(t, 1000, 2, func(t *testing.T, c []*Conn) {
+	withClients(t, 1000, 3, func(t *testing.T, c []*Conn) {
 		l := c[0].limit
 		c[0].AddWatches(heavyWatches{})()
 		c[1].AddWatches(heavyWatches{})
+		c[2].AddWatches(heavyWatches{}) // it reads
+		c = c[:2]
 		for _, conn := range c {
 			conn.BeginOutput()
 		}
 		for checks := range stallChecks + 1 {
 			l.closeUnreadWatches()
 			assert.Contains(t, l.conns, c[0], "its watch stream has ended")
-			assert.Equal(t, checks < stallChecks, len(l.conns) == 2, "after %d checks", checks)
+			assert.Equal(t, checks < stallChecks, len(l.conns) == 3, "after %d checks", checks)
 			for _, conn := range c {
 				conn.NewReservation().Attach(nil).Free() // a small response is sent
 			}
 			l.check()
 			assert.False(t, c[0].isStalled())
 		}
+	})
+}
+
+func TestOnlyWatchingConnectionIsNotClosed(t *testing.T) {
+	withClients(t, 1000, 2, func(t *testing.T, c []*Conn) {
+		c[0].AddWatches(heavyWatches{})
+		c[0].unreadChecks = stallChecks
+		c[0].limit.closeUnreadWatches()
+		assert.Len(t, c[0].limit.conns, 2)
 	})
 }

@@ -104,11 +104,8 @@ func (w *WatchStream) prepare(ctx context.Context, r *mvcc.WatchResponse) error 
 	if r.Bytes <= optional.SmallWatchResponse {
 		return nil
 	}
-	needed := int64(budget.Copies) * int64(min(r.Bytes, budget.MaxJSON))
-	if !w.isFirstDeferred() {
-		return w.borrow(ctx, needed)
-	}
-	if err := w.borrow(ctx, needed+int64(r.Bytes)); err != nil {
+	forJSON, lacking := int64(budget.Copies)*int64(min(r.Bytes, budget.MaxJSON)), w.omittedFromFirst()
+	if err := w.borrow(ctx, forJSON+lacking); err != nil || lacking == 0 {
 		return err
 	}
 	return w.complete(ctx, r)
@@ -151,24 +148,25 @@ func withValues(e *mvccpb.Event, store *mvcc.Store) (_ *mvccpb.Event, err error)
 	if !isOmitted(e.Kv) && !isOmitted(e.PrevKv) {
 		return e, nil
 	}
-	read := func(kv *mvccpb.KeyValue, before int64) *mvccpb.KeyValue {
+	rev := e.Kv.ModRevision
+	read := func(kv *mvccpb.KeyValue, at func([]byte, int64) (*mvccpb.KeyValue, error),
+	) *mvccpb.KeyValue {
 		if err != nil || !isOmitted(kv) {
 			return kv
 		}
 		var found *mvccpb.KeyValue
-		found, err = store.PrevKV(kv.Key, before)
+		found, err = at(kv.Key, rev)
 		switch {
 		case err != nil || (found != nil && found.ModRevision == kv.ModRevision):
-		case before <= store.Compacted():
+		case rev <= store.Compacted():
 			err = mvcc.ErrCompacted
 		default: // a snapshot has replaced the key space
 			err = errNoKeySpace
 		}
 		return found
 	}
-	rev := e.Kv.ModRevision
-	full := &mvccpb.Event{Type: e.Type, Kv: read(e.Kv, rev+1), PrevKv: read(e.PrevKv, rev)}
-	return full, err
+	kv, previous := read(e.Kv, store.PutAt), read(e.PrevKv, store.PrevKV)
+	return &mvccpb.Event{Type: e.Type, Kv: kv, PrevKv: previous}, err
 }
 
 // waitIfStalled reports whether a failed read should be repeated, because a stall ends no stream

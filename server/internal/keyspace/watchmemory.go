@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/optional"
 	"zebu/mvcc"
+	"zebu/proto"
 	"zebu/server/internal/env"
 )
 
@@ -19,16 +20,22 @@ const (
 	// Above shortMark, the streams that hold the most stop queueing, and their watches lag.
 	shortMark = 1
 	// Above fullMark, history is queued without its large values, and the gateway closes clients
-	// that read nothing. What is left is for the new events of clients that keep up.
+	// that read nothing if others lack memory. What is left is for the new events of clients that
+	// keep up.
 	fullMark = 5
 	// Above lastMark, new events are queued without their large values too.
 	lastMark = 6
+	// The reserve is beyond these marks. It is for small loans that would wait behind large ones.
+	reserveSize = 1
 )
 
 const (
 	// While memory is short, a stream may queue this fraction of what is left, and at least
 	// minAllowance.
 	allowanceShare, minAllowance = 64, 64 << 10
+	// A stream whose events are at most burstTime old may queue a larger fraction. Otherwise two
+	// large writes in a row would make it lag, and a compaction would cancel its watches.
+	burstShare, burstTime = 8, proto.Millis(100)
 	// eventBytes is about the memory of an event and its encoding, besides keys and values.
 	eventBytes = 256
 )
@@ -38,13 +45,16 @@ const (
 type watchMemory struct {
 	env     *env.Env
 	catchUp chan struct{} // gets a token when history may be read again
+	// isMissed is set when a response or a watch has to wait, until the memory is below fullMark.
+	isMissed atomic.Bool
 
-	mu      sync.Mutex // the last lock that a goroutine takes
-	queued  atomic.Int64
-	lent    atomic.Int64
-	values  map[*mvccpb.KeyValue]int // the large values, and how many holdings have each
-	waiting []*loan                  // oldest first
-	wanted  int64                    // their bytes
+	mu          sync.Mutex // the last lock that a goroutine takes
+	queued      atomic.Int64
+	lent        atomic.Int64
+	values      map[*mvccpb.KeyValue]int // the large values, and how many holdings have each
+	fromReserve int64                    // not part of lent
+	waiting     []*request               // oldest first
+	wanted      int64                    // their bytes
 }
 
 // holding is a slice of events that streams have queued.
@@ -53,13 +63,20 @@ type holding struct {
 	large      []*mvccpb.KeyValue // those with large values, which other holdings may have too
 	bytes      int64              // with those values
 	small      int64              // without them
-	isDeferred bool               // it did not fit, so it lacks them, and sending it needs a loan
+	omitted    int64              // the values that it lacks, because they did not fit; sending needs a loan
+	freshUntil proto.Millis       // see burstTime
 	streams    atomic.Int64
 }
 
 // loan is memory with which one stream completes or converts a response.
 type loan struct {
-	bytes   int64
+	bytes         int64
+	isFromReserve bool
+}
+
+// request is a loan that a stream waits for.
+type request struct {
+	loan
 	granted chan struct{}
 }
 
@@ -78,19 +95,36 @@ func (m *watchMemory) allowance() int64 {
 	return max(minAllowance, (m.mark(fullMark)-used)/allowanceShare)
 }
 
+// burstAllowance is the allowance of a stream that keeps up. Huge loans alone do not take it away.
+func (m *watchMemory) burstAllowance() int64 {
+	return max(m.mark(fullMark)-m.used(), m.mark(shortMark)-m.queued.Load()) / burstShare
+}
+
 // forPrevious returns how many bytes of previous values the next writes may read.
 func (m *watchMemory) forPrevious() int64 {
+	if m.isExceeded() {
+		return minAllowance
+	}
 	return max(min(m.mark(shortMark), m.mark(lastMark)-m.used()), maxResponseBytes)
 }
 
 // forRound returns how many bytes the next round of catching up may queue.
-func (m *watchMemory) forRound() int64 { return min(m.allowance(), m.mark(shortMark)) }
+func (m *watchMemory) forRound() int64 {
+	if m.isExceeded() {
+		return 0
+	}
+	return min(m.allowance(), m.mark(shortMark))
+}
 
 // isExceeded reports whether what cannot be deferred, such as keys, has taken all memory.
 func (m *watchMemory) isExceeded() bool { return m.queued.Load() > m.mark(lastMark) }
 
-// excess returns how many bytes the streams hold or wait for above fullMark.
+// excess returns how many bytes the streams hold or wait for above fullMark. It is 0 while
+// nobody misses them.
 func (m *watchMemory) excess() int64 {
+	if !m.isMissed.Load() {
+		return 0
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used() + m.wanted - m.mark(fullMark)
@@ -122,16 +156,18 @@ func newHolding(events []*mvccpb.Event) *holding {
 }
 
 // hold counts the events of a response for one user, who must call release. If they are not small
-// and do not fit below a mark, the result is deferred.
+// and do not fit below a mark, the result is deferred. Huge loans alone defer nothing.
 func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
 	h := newHolding(r.Events)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	added := m.count(h, 1)
-	if r.Bytes > optional.SmallWatchResponse && m.used()+added > m.mark(mark) {
+	fits := m.used()+added <= m.mark(mark) || m.queued.Load()+added <= m.mark(shortMark)
+	if large := h.bytes - h.small; !fits && large > 0 && r.Bytes > optional.SmallWatchResponse {
 		m.count(h, -1)
 		h = newHolding(withoutLargeValues(r.Events))
-		h.isDeferred, added = true, h.small
+		h.omitted, added = large, h.small
+		m.isMissed.Store(true)
 	}
 	m.queued.Add(added)
 	return h
@@ -170,49 +206,76 @@ func (m *watchMemory) release(h *holding) {
 }
 
 // borrow waits for memory. Unless it fails, the caller must call giveBack.
-func (m *watchMemory) borrow(ctx context.Context, bytes int64) error {
-	l := &loan{bytes, make(chan struct{})}
+func (m *watchMemory) borrow(ctx context.Context, bytes int64) (loan, error) {
+	r := &request{loan{bytes: bytes}, make(chan struct{})}
 	m.mu.Lock()
-	m.waiting, m.wanted = append(m.waiting, l), m.wanted+bytes
+	m.waiting, m.wanted = append(m.waiting, r), m.wanted+bytes
 	m.grant()
+	if last := len(m.waiting) - 1; last >= 0 { // it is r
+		m.isMissed.Store(true)
+		m.grantFromReserve(last)
+	}
 	m.mu.Unlock()
 	select {
-	case <-l.granted:
-		return nil
+	case <-r.granted:
+		return r.loan, nil
 	case <-ctx.Done():
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	i := slices.Index(m.waiting, l)
+	i := slices.Index(m.waiting, r)
 	if i < 0 {
-		return nil // it has just been granted
+		return r.loan, nil // it has just been granted
 	}
 	m.waiting, m.wanted = slices.Delete(m.waiting, i, i+1), m.wanted-bytes
 	m.grant()
-	return ctx.Err()
+	return loan{}, ctx.Err()
 }
 
-func (m *watchMemory) giveBack(bytes int64) {
-	if bytes > 0 {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.lent.Add(-bytes)
-		m.grant()
+func (m *watchMemory) giveBack(l loan) {
+	if l.bytes == 0 {
+		return
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l.isFromReserve {
+		m.fromReserve -= l.bytes
+		m.grantFromReserve(0)
+	} else {
+		m.lent.Add(-l.bytes)
+	}
+	m.grant()
 }
 
 // grant grants the oldest loans that fit. Some do even if the queues are full, because those may
 // belong to the streams that wait here.
 func (m *watchMemory) grant() {
 	for len(m.waiting) > 0 {
-		l := m.waiting[0]
-		if m.lent.Load() >= m.mark(shortMark) && m.used()+l.bytes > m.mark(fullMark) {
+		r := m.waiting[0]
+		if m.lent.Load() >= m.mark(shortMark) && m.used()+r.bytes > m.mark(fullMark) {
 			return
 		}
-		m.waiting, m.wanted = m.waiting[1:], m.wanted-l.bytes
-		m.lent.Add(l.bytes)
-		close(l.granted)
+		m.waiting, m.wanted = m.waiting[1:], m.wanted-r.bytes
+		m.lent.Add(r.bytes)
+		close(r.granted)
 	}
+	if m.isMissed.Load() && m.used() <= m.mark(fullMark) {
+		m.isMissed.Store(false)
+	}
+}
+
+// grantFromReserve grants the waiting loans from an index on that fit twice into what is left of
+// the reserve. So no group of slow clients can take it all from those with smaller responses.
+func (m *watchMemory) grantFromReserve(from int) {
+	left := slices.DeleteFunc(m.waiting[from:], func(r *request) bool {
+		if m.fromReserve+2*r.bytes > m.mark(reserveSize) {
+			return false
+		}
+		r.isFromReserve, m.fromReserve, m.wanted = true, m.fromReserve+r.bytes, m.wanted-r.bytes
+		close(r.granted)
+		return true
+	})
+	m.waiting = m.waiting[:from+len(left)]
 }
 
 // WatchMemory returns the bytes that the streams of watches hold. s may be nil.
@@ -220,5 +283,7 @@ func (s *Service) WatchMemory() int64 {
 	if s == nil {
 		return 0
 	}
-	return s.memory.used()
+	s.memory.mu.Lock()
+	defer s.memory.mu.Unlock()
+	return s.memory.used() + s.memory.fromReserve
 }

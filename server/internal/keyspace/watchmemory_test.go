@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -83,6 +84,7 @@ func TestStreamsWithTheMostUnsharedDataStopQueueingFirst(t *testing.T) {
 			}
 			s.put(t, testKey, size)
 			s.put(t, []byte("light"), size/puts)
+			time.Sleep(time.Duration(burstTime) * time.Millisecond)
 		}
 		synctest.Wait()
 		assert.Less(t, s.WatchMemory(), s.memory.mark(3))
@@ -133,21 +135,125 @@ func TestHistoryLeavesRoomForNewEvents(t *testing.T) {
 	})
 }
 
-// Keys cannot be read again later, so only a pause bounds the memory of such history.
-func TestHistoryWaitsWhileMemoryIsExceeded(t *testing.T) {
+// Keys cannot be read again later, so only a pause bounds the memory of a huge deletion. Other
+// history must not wait with it.
+func TestHugeRevisionWaitsWhileMemoryIsExceeded(t *testing.T) {
+	for _, prevKV := range []bool{false, true} {
+		withMemory(t, func(t *testing.T, s *Service) {
+			const keys = 200
+			frozen := s.openWatch(t, testKey, false)
+			for range 2 {
+				s.put(t, testKey, previousSize)
+			}
+			for i := range keys {
+				s.put(t, fmt.Append(nil, "p", i), 10)
+			}
+			deleted := s.apply(t, &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q")})
+			require.NoError(t, s.Sync()) // a later commit would also start a round
+			defer s.occupy(s.memory.mark(lastMark) + previousSize)()
+			huge := s.OpenWatches()
+			huge.Create(&pb.WatchCreateRequest{
+				Key:           []byte("p"),
+				RangeEnd:      []byte("q"),
+				StartRevision: deleted - 1,
+				PrevKv:        prevKV,
+			})
+			synctest.Wait()
+			require.Len(t, huge.waiting, 2, "the creation and the last put")
+			_, excess := frozen.Holdings()
+			assert.Positive(t, excess, "the memory that unread watches must give up")
+
+			other := s.OpenWatches()
+			other.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 1})
+			requireVersions(t, other, 2)
+			require.Len(t, huge.waiting, 2)
+			frozen.Close()
+			synctest.Wait()
+			assert.Len(t, huge.waiting[2].Events, keys)
+		})
+	}
+}
+
+// A watch that lagged here would be cancelled by the compaction.
+func TestBurstOfAHealthyStreamIsQueuedWhileMemoryIsShort(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
-		frozen := s.openWatch(t, testKey, false)
-		for range 2 {
-			s.put(t, testKey, previousSize)
-		}
-		require.NoError(t, s.Sync()) // a later commit would also start a round
-		defer s.occupy(s.memory.mark(lastMark) + 1)()
-		w := s.OpenWatches()
-		w.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 1})
+		const size = 300_000
+		defer s.occupy(s.memory.mark(2))()
+		w := s.openWatch(t, testKey, true)
+		s.put(t, testKey, size)
+		s.put(t, testKey, size)
+		s.apply(t, &pb.CompactionRequest{Revision: s.put(t, testKey, 1)})
+		requireVersions(t, w, 3)
+	})
+}
+
+// Slow clients keep their loans for long, and others wait for theirs meanwhile.
+func TestHugeLoansDoNotDelaySmallOnes(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		m := &s.memory
+		defer m.giveBack(must.Get(m.borrow(t.Context(), m.mark(lastMark)))(t))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go func() { _, _ = m.borrow(ctx, m.mark(lastMark)) }()
 		synctest.Wait()
-		require.Len(t, w.waiting, 1, "only the creation")
-		frozen.Close()
+
+		w := s.openWatch(t, testKey, true)
+		s.put(t, testKey, 100_000)
+		s.apply(t, &pb.CompactionRequest{Revision: s.put(t, testKey, 100_000)})
 		requireVersions(t, w, 2)
+
+		var loans []loan
+		for range 3 { // a fourth would leave nothing
+			loans = append(loans, must.Get(m.borrow(t.Context(), m.mark(reserveSize)/4))(t))
+		}
+		fourth := make(chan loan, 1)
+		go func() { fourth <- must.Get(m.borrow(ctx, m.mark(reserveSize)/4))(t) }()
+		synctest.Wait()
+		require.Empty(t, fourth)
+		m.giveBack(must.Get(m.borrow(t.Context(), m.mark(reserveSize)/8))(t))
+		for _, l := range loans {
+			m.giveBack(l)
+		}
+		m.giveBack(<-fourth)
+	})
+}
+
+// The gateway would close their connections for nobody's benefit.
+func TestUnreadWatchesHaveNoExcessWhileNobodyLacksMemory(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		w := s.openWatch(t, testKey, false)
+		for range 2 {
+			release := s.occupy(s.memory.mark(fullMark))
+			s.put(t, testKey, previousSize)
+			_, excess := w.Holdings()
+			assert.Zero(t, excess)
+			s.memory.isMissed.Store(true) // it must end with the shortage
+			release()
+			must.Get(w.Next(t.Context()))(t)
+			w.awaitIdle(t)
+		}
+	})
+}
+
+func TestDeferredPutThatItsRevisionDeletes(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
+		key := []byte("short-lived")
+		nested := func(op *pb.RequestOp) *pb.RequestOp {
+			txn := &pb.TxnRequest{Success: []*pb.RequestOp{op}}
+			return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: txn}}
+		}
+		put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: make([]byte, previousSize)}}
+		remove := &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}
+		w := s.openWatch(t, key, false)
+		s.apply(t, &pb.TxnRequest{Success: []*pb.RequestOp{
+			nested(&pb.RequestOp{Request: put}), nested(&pb.RequestOp{Request: remove}),
+		}})
+		s.put(t, key, 1)
+		require.True(t, isOmitted(w.waiting[0].Events[0].Kv))
+		events := must.Get(w.Next(t.Context()))(t)[0].Events
+		require.Len(t, events, 2)
+		assert.Len(t, events[0].Kv.Value, previousSize)
 	})
 }
 
@@ -225,6 +331,7 @@ func TestManySmallEventsCountUntilEachIsRead(t *testing.T) {
 		}
 		each := s.WatchMemory() / puts
 		defer s.occupy(s.memory.mark(lastMark))()
+		s.memory.isMissed.Store(true)
 		read := len(must.Get(w.Next(t.Context()))(t))
 		require.Less(t, read, puts)
 		must.Get(w.Next(t.Context()))(t)
@@ -260,12 +367,17 @@ func TestLoansAreGrantedAsSoonAsTheyFit(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
 		m, frozen := &s.memory, s.openWatch(t, testKey, false)
 		s.put(t, testKey, 2*previousSize)
-		require.NoError(t, m.borrow(t.Context(), m.mark(shortMark)))
-		defer m.giveBack(m.mark(shortMark) + 2*previousSize)
-		defer s.occupy(m.mark(fullMark) - previousSize)()
+		must.Get(m.borrow(t.Context(), m.mark(shortMark)))(t)
+		defer m.giveBack(loan{bytes: m.mark(shortMark) + 2*previousSize})
+		m.fromReserve = m.mark(reserveSize)
+		defer m.giveBack(loan{m.mark(reserveSize), true})
+		defer s.occupy(m.mark(fullMark) + m.fromReserve - previousSize)()
 		borrow := func(ctx context.Context, bytes int64) chan error {
 			result := make(chan error, 1)
-			go func() { result <- m.borrow(ctx, bytes) }()
+			go func() {
+				_, err := m.borrow(ctx, bytes)
+				result <- err
+			}()
 			synctest.Wait()
 			return result
 		}

@@ -6,6 +6,7 @@ import (
 
 	"zebu/internal/optional"
 	"zebu/mvcc"
+	"zebu/proto"
 )
 
 // This file has a stream's part of [watchMemory].
@@ -14,11 +15,16 @@ var _ optional.CountedWatches = (*WatchStream)(nil)
 
 // blockHeavyStreams blocks the streams that hold more unshared bytes than allowed.
 func (s *Service) blockHeavyStreams(h *mvcc.Hub, allowance int64) {
+	forBursts, now := s.memory.burstAllowance(), s.env.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range s.streams {
 		w.mu.Lock()
-		if !w.blocked && w.unshared() > allowance {
+		allowed := allowance
+		if w.keepsUp(now) {
+			allowed = max(allowance, forBursts)
+		}
+		if !w.blocked && w.unshared() > allowed {
 			w.blocked = true
 			h.Block(w.id)
 		}
@@ -26,9 +32,16 @@ func (s *Service) blockHeavyStreams(h *mvcc.Hub, allowance int64) {
 	}
 }
 
+// keepsUp reports whether the stream holds only new events that it has just got. The caller holds
+// mu.
+func (w *WatchStream) keepsUp(now proto.Millis) bool {
+	i := slices.IndexFunc(w.held, func(h *holding) bool { return h != nil })
+	return i >= 0 && now < w.held[i].freshUntil
+}
+
 // unshared returns the stream's part of the memory. The caller holds mu.
 func (w *WatchStream) unshared() int64 {
-	sum := w.borrowed
+	sum := w.borrowed.bytes
 	for _, h := range w.held {
 		if h != nil {
 			sum += h.bytes / h.streams.Load()
@@ -48,11 +61,14 @@ func (w *WatchStream) Holdings() (own, excess int64) {
 	return own, excess
 }
 
-// isFirstDeferred reports whether the oldest unread response lacks its large values.
-func (w *WatchStream) isFirstDeferred() bool {
+// omittedFromFirst returns the bytes of the values that the oldest unread response lacks.
+func (w *WatchStream) omittedFromFirst() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.isClosed || w.held[0].isDeferred
+	if w.isClosed {
+		return 1 // it is not known any more, and borrow fails
+	}
+	return w.held[0].omitted
 }
 
 // borrow waits for memory, which the stream keeps until its client has read the next response.
@@ -60,16 +76,17 @@ func (w *WatchStream) borrow(ctx context.Context, bytes int64) error {
 	if bytes == 0 {
 		return nil
 	}
-	if err := w.service.memory.borrow(ctx, bytes); err != nil {
+	l, err := w.service.memory.borrow(ctx, bytes)
+	if err != nil {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.isClosed {
-		w.service.memory.giveBack(bytes)
+		w.service.memory.giveBack(l)
 		return context.Canceled
 	}
-	w.borrowed = bytes
+	w.borrowed = l
 	return nil
 }
 
@@ -86,5 +103,5 @@ func (w *WatchStream) release(n int) {
 		w.held = nil
 	}
 	w.service.memory.giveBack(w.borrowed)
-	w.borrowed = 0
+	w.borrowed = loan{}
 }
