@@ -93,7 +93,8 @@ func (c *collector) countFault(w *world, harms bool) {
 	if harms && (c.faults == 0 || c.lastFaultAt < w.now) {
 		c.faults++
 		c.lastFaultAt, w.spared = w.now, nil
-		c.ackLat.sinceFault, c.readLat.sinceFault = nil, nil
+		c.ackLat.noteFault()
+		c.readLat.noteFault()
 	}
 	if !slices.ContainsFunc(w.servers, w.isNewlyAffected) { // by an earlier step at this time
 		w.harmfulStep = w.currentStep

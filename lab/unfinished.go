@@ -51,12 +51,28 @@ func (c *collector) addUnfinished(w *world, m *Measures) {
 type responses struct {
 	took       []Micros
 	sinceFault []Micros // of the requests that were sent since the last fault
+	inSequence int      // how many of these were sent after the previous such one was answered
+	answeredAt Micros   // of the last one in that sequence
+	settled    Micros   // the least latency before the last fault, if a sequence has shown it
+}
+
+// noteFault begins a new sample. One or two slow responses in sequence may have been stalls.
+func (r *responses) noteFault() {
+	if r.inSequence >= 3 {
+		r.settled = slices.Min(r.sinceFault)
+	}
+	r.sinceFault, r.inSequence = nil, 0
 }
 
 func (r *responses) add(w *world, took Micros) {
 	r.took = append(r.took, took)
-	if w.now-took >= w.stats.lastFaultAt {
-		r.sinceFault = append(r.sinceFault, took)
+	sent := w.now - took
+	if sent < w.stats.lastFaultAt {
+		return
+	}
+	r.sinceFault = append(r.sinceFault, took)
+	if sent >= r.answeredAt {
+		r.inSequence, r.answeredAt = r.inSequence+1, w.now
 	}
 }
 
@@ -67,7 +83,7 @@ func (r *responses) patience() Micros {
 	case len(r.sinceFault) > 0:
 		return attemptTimeout + 2*slices.Min(r.sinceFault)
 	case len(r.took) > 0:
-		return attemptTimeout + 2*slices.Min(r.took)
+		return attemptTimeout + 2*max(r.settled, slices.Min(r.took))
 	}
 	return 0
 }

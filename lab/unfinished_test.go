@@ -135,3 +135,10 @@ func TestThirdStallIsUnfinished(t *testing.T) {
 		assert.Equal(t, 10, st.Unfinished, p)
 	}
 }
+
+// No write is sent and answered after the last fault, so only earlier ones show the slowdown.
+func TestLateFaultKeepsTheSlowdown(t *testing.T) {
+	st := sweepText(t, Zebu, 5, "duration 60s\nfsync 5ms\nwriters 1 closed timeout 20s\n"+
+		"at 1s disk all x200\nat 5s crash leader\nat 6s start down\nat 59s crash follower 1")["unavailable"]
+	assert.Zero(t, st.Unfinished)
+}
