@@ -15,7 +15,8 @@ var intSize = strconv.IntSize
 func checkPlatform() error {
 	if intSize < 64 {
 		return fmt.Errorf("%w: a 32-bit build of zebu would corrupt the etcd keys: use a 64-bit "+
-			"build, such as amd64 or arm64, with the same files", errors.ErrUnsupported)
+			"build, such as amd64 or arm64, with the same files, or a zoo.cfg without "+
+			"etcd.clientPort", errors.ErrUnsupported)
 	}
 	return nil
 }
