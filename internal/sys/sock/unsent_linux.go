@@ -31,18 +31,21 @@ func setMaxUnsent(c net.Conn, size int) {
 	}
 }
 
-// DiscardUnsent reports whether the kernel has data for c that it has not sent yet. If so, Close
-// discards that data and resets the connection. Data in flight does not count.
+// DiscardUnsent reports whether the kernel has data for c that it has not sent yet, or must send
+// again. If so, Close discards that data and resets the connection. Data in flight does not count.
 func DiscardUnsent(c net.Conn) bool {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return false
 	}
-	var unsent uint32
+	var unsent, lost uint32
 	if raw, err := t.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // a closed socket has none
 			unsent, _ = unix.IoctlGetUint32(int(fd), unix.SIOCOUTQNSD)
+			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				lost = info.Lost
+			}
 		})
 	}
-	return unsent > 1 && t.SetLinger(0) == nil // a FIN counts as one byte
+	return (unsent > 1 || lost > 0) && t.SetLinger(0) == nil // a FIN counts as one byte
 }

@@ -37,6 +37,12 @@ func (c *conn) Abort()               { c.abort() }
 func (c *conn) ReadBufferSize() int  { return cap(c.in) }
 func (c *conn) IsBusy() bool         { return c.set.turns.IsBusy(&c.turns) }
 
+// EndAsStalled ends the reader as if it had found the server stalled.
+func (c *conn) EndAsStalled() bool {
+	c.noteError(errNoProgress)
+	return c.Socket().CloseRead() == nil
+}
+
 // OutboxState is a copy of the state of an outbox.
 type OutboxState struct {
 	Buffered, Pending    int

@@ -32,16 +32,20 @@ func TestKernelStopsFeedingClientThatIsCutOff(t *testing.T) {
 		require.NoError(t, other.Conn.Close())
 	}
 	shed := func(_ *testing.T, _ *tlsServer, set *clients.Set, _ proto.ConnectResponse) { set.Shed(100) }
+	stall := func(t *testing.T, _ *tlsServer, set *clients.Set, _ proto.ConnectResponse) {
+		require.True(t, set.All((*clients.Conn).EndAsStalled))
+	}
 	for name, tt := range map[string]struct {
 		size int
 		end  func(*testing.T, *tlsServer, *clients.Set, proto.ConnectResponse)
 		want error
 	}{
-		"all is sent":          {100, takeOver, nil},
-		"the kernel has all":   {20_000, takeOver, syscall.ECONNRESET},
-		"the outbox has more":  {500_000, takeOver, syscall.ECONNRESET},
-		"shed with all sent":   {100, shed, nil},
-		"shed with some later": {20_000, shed, syscall.ECONNRESET},
+		"all is sent":              {100, takeOver, nil},
+		"the kernel has all":       {20_000, takeOver, syscall.ECONNRESET},
+		"the outbox has more":      {500_000, takeOver, syscall.ECONNRESET},
+		"the reader finds a stall": {20_000, stall, syscall.ECONNRESET},
+		"shed with all sent":       {100, shed, nil},
+		"shed with some later":     {20_000, shed, syscall.ECONNRESET},
 	} {
 		for _, kind := range []string{"plain", "TLS"} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
