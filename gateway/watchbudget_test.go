@@ -64,7 +64,9 @@ func (w *countedWatches) Next(ctx context.Context) ([]mvcc.WatchResponse, error)
 	return []mvcc.WatchResponse{{Events: []*mvccpb.Event{event}, Bytes: w.node.valueBytes}}, ctx.Err()
 }
 
-func (w *countedWatches) Holdings() (own, excess int64) { return w.own, w.node.excess.Load() }
+func (w *countedWatches) Holdings() (own, excess int64, lacks bool) {
+	return w.own, w.node.excess.Load(), true
+}
 
 func (w *countedWatches) Close() {
 	if !w.isClosed.Swap(true) {

@@ -13,7 +13,7 @@ const (
 	maxRoundWork      = 64 << 10 // revisions, or recent events, times watches
 	maxRoundBytes     = 4 << 20  // bytes of values, and again of previous values
 	minRoundBytes     = 64 << 10 // the same, while memory is short
-	maxTightEvents    = 128      // events of a watch, while no memory is left
+	minRoundEvents    = 16       // what a watch may get, whatever [Hub.LimitEvents] says
 )
 
 // maxFinishBytes limits the previous values that one FinishCatchUp reads.
@@ -27,8 +27,8 @@ type CatchUp struct {
 	completed int // the number of backlogs that need no more previous values
 	history   []Changes
 	isRead    bool
-	isTight   bool // no memory is left
-	limit     int  // bytes of values, and again of each backlog's previous values
+	maxEvents int // of all backlogs
+	limit     int // bytes of values, and again of each backlog's previous values
 	prev      prevCache
 	prevBytes int64 // the size of the previous values that have been read
 }
@@ -45,14 +45,14 @@ type CatchUp struct {
 // it only returns that one, and the other watches wait.
 //
 // If the CatchUp is nil, the next call is due when a stream is unblocked, a watch starts to lag, or
-// [Hub.LimitPrevious] gives room again.
+// [Hub.LimitEvents] has raised the limit.
 func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	if round := h.unfinished; round != nil {
 		h.unfinished = nil
 		return nil, round, nil
 	}
 	var out []WatchResponse
-	job := &CatchUp{isTight: h.room <= 0}
+	job := &CatchUp{maxEvents: h.maxEvents}
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
 	taken, work, isFull := 0, 0, false
@@ -61,14 +61,14 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 			continue
 		}
 		hasRoom := taken < maxRoundWatches && work < maxRoundWork
-		waits := w.stream.blocked || (w.needsRoom && job.isTight)
+		waits := w.stream.blocked || h.lacksRoom(w)
 		if waits || !hasRoom {
 			isFull = isFull || !waits
 			left = append(left, w)
 			continue
 		}
 		taken++
-		w.needsRoom = false
+		w.needs = 0
 		mayLackPrevious := w.options&withPrev != 0 && w.next == s.meta.Scheduled
 		switch {
 		case w.next < s.meta.Scheduled:
@@ -113,6 +113,25 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	return out, job, nil
 }
 
+// LimitEvents limits the events of a round, because a revision is never split and may be huge. Each
+// watch gets at most half of what the others have left, and waits at a larger revision.
+func (h *Hub) LimitEvents(n int) { h.maxEvents = n }
+
+func shareOf(eventsLeft int) int { return max(minRoundEvents, eventsLeft/2) }
+
+func (h *Hub) lacksRoom(w *watcher) bool { return w.needs > shareOf(h.maxEvents) }
+
+// StreamsWithoutRoom returns the streams with a watch that waits because of [Hub.LimitEvents].
+func (h *Hub) StreamsWithoutRoom() map[StreamID]bool {
+	streams := map[StreamID]bool{}
+	for _, w := range h.lagging {
+		if !w.removed && h.lacksRoom(w) {
+			streams[w.stream.id] = true
+		}
+	}
+	return streams
+}
+
 // roundBytes returns how many bytes each of the backlogs may get at once.
 func (h *Hub) roundBytes(backlogs []*backlog) int {
 	share := h.room / int64(max(1, len(backlogs)))
@@ -153,12 +172,14 @@ func (h *Hub) deliverRecent(
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
 	budget, limit := int(min(int64(h.limits.previousBytes), h.room)), h.roundBytes(backlogs)
+	eventsLeft := h.maxEvents
 	for _, b := range backlogs {
-		hasTooMany := h.room <= 0 && len(b.missed()) > maxTightEvents
+		hasTooMany := len(b.missed()) > shareOf(eventsLeft)
 		if hasTooMany || b.exceeds(limit) || !prev.tryReserve(b.incomplete, &budget) {
 			tooCostly = append(tooCostly, b.watchers...)
 			continue
 		}
+		eventsLeft -= len(b.missed())
 		if err := b.addPrevious(len(b.incomplete), &prev); err != nil {
 			return nil, nil, err
 		}
@@ -179,11 +200,10 @@ func (c *CatchUp) Read(view View) (err error) {
 		}
 	}
 	collectEvents(c.backlogs, c.history)
+	eventsLeft := c.maxEvents
 	for _, b := range c.backlogs {
-		if missed := b.missed(); c.isTight && len(missed) > maxTightEvents {
-			b.endBefore(missed[maxTightEvents].Kv.ModRevision)
-			b.needsRoom = len(b.missed()) == 0
-		}
+		b.truncate(shareOf(eventsLeft))
+		eventsLeft -= len(b.missed())
 	}
 	c.isRead = true
 	return nil
@@ -216,7 +236,7 @@ func (h *Hub) FinishCatchUp(c *CatchUp, s *Store) ([]WatchResponse, error) {
 			continue
 		}
 		for _, w := range b.watchers {
-			w.needsRoom = b.needsRoom
+			w.needs = b.needs
 		}
 		out = h.deliver(out, b, min(c.to, b.end-1))
 		if b.reason != "" {

@@ -69,6 +69,7 @@ type Hub struct {
 	synced      int
 	unfinished  *CatchUp // the round that the next StartCatchUp continues
 	room        int64    // see [Hub.LimitPrevious]
+	maxEvents   int      // see LimitEvents
 	limits      hubLimits
 }
 
@@ -100,7 +101,7 @@ type watcher struct {
 	progress      bool
 	fragment      bool
 	removed       bool
-	needsRoom     bool // its next revision has more than maxTightEvents
+	needs         int // the events of its next revision, if a round had no room for them
 }
 
 // watchOptions distinguishes watches of the same keys: by their filters, and by whether they need
@@ -138,10 +139,11 @@ func (o watchOptions) filter(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 // NewHub returns a Hub for a key space at the given revision.
 func NewHub(revision int64) *Hub {
 	return &Hub{
-		revision: revision,
-		room:     math.MaxInt64,
-		streams:  map[StreamID]*stream{},
-		groups:   newWatcherGroups(),
+		revision:  revision,
+		room:      math.MaxInt64,
+		maxEvents: math.MaxInt,
+		streams:   map[StreamID]*stream{},
+		groups:    newWatcherGroups(),
 		limits: hubLimits{
 			recentBytes:   maxRecentSize,
 			previousBytes: maxPreviousBytes,

@@ -69,7 +69,6 @@ func (h *Hub) Publish(
 // LimitPrevious sets how many bytes of previous values all calls of [Hub.Publish] may read from now
 // on. Watches that need more start to lag. The watches of a round of catching up divide as many
 // bytes among them, but each gets a whole revision. A caller uses it to limit its unsent responses.
-// With a limit of 0, lagging watches wait at a revision of very many events.
 func (h *Hub) LimitPrevious(bytes int64) { h.room = bytes }
 
 // markAllUnsynced makes a list of synced watches lag from the current revision on.

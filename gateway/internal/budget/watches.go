@@ -33,29 +33,33 @@ func (c *Conn) AddWatches(w optional.CountedWatches) (remove func()) {
 }
 
 // closeUnreadWatches closes connections that read at most small responses, until the remaining
-// watches fit into their memory, or have one connection. It begins with those whose watches hold
-// the most. gRPC has no way to take back a message, or to reset only its stream.
+// watches fit into their memory, or no other connection waits for it. It begins with those whose
+// watches hold the most. gRPC has no way to take back a message, or to reset only its stream.
 func (l *Limit) closeUnreadWatches() {
-	held, excess, watching := map[*Conn]int64{}, int64(0), 0
+	held, waiting, excess := map[*Conn]int64{}, map[*Conn]bool{}, int64(0)
 	l.mu.Lock()
 	for c := range l.conns {
-		watching += min(len(c.watches), 1)
-		if c.unreadChecks < stallChecks {
-			continue
-		}
 		for w := range c.watches {
-			var own int64
-			own, excess = w.Holdings()
-			held[c] += own
+			own, beyond, lacks := w.Holdings()
+			excess = beyond
+			if lacks {
+				waiting[c] = true
+			}
+			if c.unreadChecks >= stallChecks {
+				held[c] += own
+			}
 		}
 	}
 	l.mu.Unlock()
 	heavyFirst := func(a, b *Conn) int { return cmp.Compare(held[b], held[a]) }
 	for _, c := range slices.SortedFunc(maps.Keys(held), heavyFirst) {
-		if excess <= 0 || watching < 2 || held[c] <= MaxSmall {
+		if excess <= 0 || held[c] <= MaxSmall || len(waiting) == 0 {
 			return
 		}
-		l.closeUnread(c, held[c])
-		excess, watching = excess-held[c], watching-1
+		if len(waiting) > 1 || !waiting[c] {
+			l.closeUnread(c, held[c])
+			excess -= held[c]
+			delete(waiting, c)
+		}
 	}
 }

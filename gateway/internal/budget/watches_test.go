@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-type heavyWatches struct{}
+type heavyWatches struct{ lacks bool }
 
-func (heavyWatches) Holdings() (own, excess int64) { return 1 << 20, 1 << 20 }
+func (w heavyWatches) Holdings() (own, excess int64, lacks bool) { return 1 << 20, 1 << 20, w.lacks }
 
 // A proxy's connection must survive for as long as it is not its watches that take the memory.
 func TestKeepalivesProtectAConnectionButNotItsUnreadWatches(t *testing.T) {
@@ -16,7 +16,7 @@ func TestKeepalivesProtectAConnectionButNotItsUnreadWatches(t *testing.T) {
 		l := c[0].limit
 		c[0].AddWatches(heavyWatches{})()
 		c[1].AddWatches(heavyWatches{})
-		c[2].AddWatches(heavyWatches{}) // it reads
+		c[2].AddWatches(heavyWatches{lacks: true}) // it reads
 		c = c[:2]
 		for _, conn := range c {
 			conn.BeginOutput()
@@ -34,11 +34,14 @@ func TestKeepalivesProtectAConnectionButNotItsUnreadWatches(t *testing.T) {
 	})
 }
 
-func TestOnlyWatchingConnectionIsNotClosed(t *testing.T) {
+func TestUnreadWatchesStayUnlessAnotherConnectionWaits(t *testing.T) {
 	withClients(t, 1000, 2, func(t *testing.T, c []*Conn) {
-		c[0].AddWatches(heavyWatches{})
+		c[1].AddWatches(heavyWatches{})
 		c[0].unreadChecks = stallChecks
-		c[0].limit.closeUnreadWatches()
-		assert.Len(t, c[0].limit.conns, 2)
+		for _, lacks := range []bool{false, true} {
+			c[0].AddWatches(heavyWatches{lacks})
+			c[0].limit.closeUnreadWatches()
+			assert.Len(t, c[0].limit.conns, 2)
+		}
 	})
 }

@@ -25,7 +25,8 @@ const (
 	fullMark = 5
 	// Above lastMark, new events are queued without their large values too.
 	lastMark = 6
-	// The reserve is beyond these marks. It is for small loans that would wait behind large ones.
+	// The reserve is beyond these marks. It is for small loans that would wait behind large ones,
+	// and again for small revisions of history while the memory is exceeded.
 	reserveSize = 1
 )
 
@@ -38,6 +39,8 @@ const (
 	burstShare, burstTime = 8, proto.Millis(100)
 	// eventBytes is about the memory of an event and its encoding, besides keys and values.
 	eventBytes = 256
+	// maxEventBytes is about the most for an event whose large values are omitted.
+	maxEventBytes = eventBytes + 4*optional.LargeWatchValue
 )
 
 // watchMemory counts the events of all streams, from when they are queued until the client has read
@@ -45,11 +48,12 @@ const (
 type watchMemory struct {
 	env     *env.Env
 	catchUp chan struct{} // gets a token when history may be read again
-	// isMissed is set when a response or a watch has to wait, until the memory is below fullMark.
-	isMissed atomic.Bool
+	// withoutRoom has the streams whose history waits for memory.
+	withoutRoom atomic.Pointer[map[mvcc.StreamID]bool]
 
 	mu          sync.Mutex // the last lock that a goroutine takes
 	queued      atomic.Int64
+	extra       atomic.Int64 // the part of queued that was added while the memory was exceeded
 	lent        atomic.Int64
 	values      map[*mvccpb.KeyValue]int // the large values, and how many holdings have each
 	fromReserve int64                    // not part of lent
@@ -65,6 +69,7 @@ type holding struct {
 	small      int64              // without them
 	omitted    int64              // the values that it lacks, because they did not fit; sending needs a loan
 	freshUntil proto.Millis       // see burstTime
+	isExtra    bool               // see [watchMemory]
 	streams    atomic.Int64
 }
 
@@ -109,22 +114,21 @@ func (m *watchMemory) forPrevious() int64 {
 }
 
 // forRound returns how many bytes the next round of catching up may queue.
-func (m *watchMemory) forRound() int64 {
-	if m.isExceeded() {
-		return 0
+func (m *watchMemory) forRound() int64 { return min(m.allowance(), m.mark(shortMark)) }
+
+// eventsForRound returns how many events it may queue.
+func (m *watchMemory) eventsForRound() int {
+	if !m.isExceeded() {
+		return math.MaxInt
 	}
-	return min(m.allowance(), m.mark(shortMark))
+	return int((m.mark(reserveSize) - m.extra.Load()) / maxEventBytes)
 }
 
 // isExceeded reports whether what cannot be deferred, such as keys, has taken all memory.
 func (m *watchMemory) isExceeded() bool { return m.queued.Load() > m.mark(lastMark) }
 
-// excess returns how many bytes the streams hold or wait for above fullMark. It is 0 while
-// nobody misses them.
+// excess returns how many bytes the streams hold or wait for above fullMark.
 func (m *watchMemory) excess() int64 {
-	if !m.isMissed.Load() {
-		return 0
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used() + m.wanted - m.mark(fullMark)
@@ -163,11 +167,16 @@ func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
 	defer m.mu.Unlock()
 	added := m.count(h, 1)
 	fits := m.used()+added <= m.mark(mark) || m.queued.Load()+added <= m.mark(shortMark)
+	// The next round would read such history again for another stream, beside this copy.
+	fits = fits && (mark == lastMark || added <= m.mark(shortMark))
 	if large := h.bytes - h.small; !fits && large > 0 && r.Bytes > optional.SmallWatchResponse {
 		m.count(h, -1)
 		h = newHolding(withoutLargeValues(r.Events))
 		h.omitted, added = large, h.small
-		m.isMissed.Store(true)
+	}
+	h.isExtra = m.isExceeded()
+	if h.isExtra {
+		m.extra.Add(h.small)
 	}
 	m.queued.Add(added)
 	return h
@@ -199,7 +208,10 @@ func (m *watchMemory) release(h *holding) {
 	defer m.mu.Unlock()
 	wasExceeded := m.isExceeded()
 	m.queued.Add(-m.count(h, -1))
-	if wasExceeded && !m.isExceeded() {
+	if h.isExtra {
+		m.extra.Add(-h.small)
+	}
+	if wasExceeded && (h.isExtra || !m.isExceeded()) {
 		env.Signal(m.catchUp)
 	}
 	m.grant()
@@ -212,7 +224,6 @@ func (m *watchMemory) borrow(ctx context.Context, bytes int64) (loan, error) {
 	m.waiting, m.wanted = append(m.waiting, r), m.wanted+bytes
 	m.grant()
 	if last := len(m.waiting) - 1; last >= 0 { // it is r
-		m.isMissed.Store(true)
 		m.grantFromReserve(last)
 	}
 	m.mu.Unlock()
@@ -258,9 +269,6 @@ func (m *watchMemory) grant() {
 		m.waiting, m.wanted = m.waiting[1:], m.wanted-r.bytes
 		m.lent.Add(r.bytes)
 		close(r.granted)
-	}
-	if m.isMissed.Load() && m.used() <= m.mark(fullMark) {
-		m.isMissed.Store(false)
 	}
 }
 

@@ -129,7 +129,7 @@ func TestHistoryLeavesRoomForNewEvents(t *testing.T) {
 		resuming.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: revision})
 		synctest.Wait()
 		assert.True(t, isOmitted(resuming.waiting[1].Events[0].Kv))
-		own, excess := current.Holdings()
+		own, excess, _ := current.Holdings()
 		assert.InDelta(t, previousSize, own, 1000)
 		assert.InDelta(t, previousSize/2, excess, 1000)
 	})
@@ -140,7 +140,7 @@ func TestHistoryLeavesRoomForNewEvents(t *testing.T) {
 func TestHugeRevisionWaitsWhileMemoryIsExceeded(t *testing.T) {
 	for _, prevKV := range []bool{false, true} {
 		withMemory(t, func(t *testing.T, s *Service) {
-			const keys = 200
+			const keys = 600
 			frozen := s.openWatch(t, testKey, false)
 			for range 2 {
 				s.put(t, testKey, previousSize)
@@ -160,8 +160,10 @@ func TestHugeRevisionWaitsWhileMemoryIsExceeded(t *testing.T) {
 			})
 			synctest.Wait()
 			require.Len(t, huge.waiting, 2, "the creation and the last put")
-			_, excess := frozen.Holdings()
-			assert.Positive(t, excess, "the memory that unread watches must give up")
+			_, _, lacks := huge.Holdings()
+			assert.True(t, lacks, "unread watches must give up their memory")
+			_, _, lacks = frozen.Holdings()
+			assert.False(t, lacks)
 
 			other := s.OpenWatches()
 			other.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 1})
@@ -219,19 +221,56 @@ func TestHugeLoansDoNotDelaySmallOnes(t *testing.T) {
 	})
 }
 
-// The gateway would close their connections for nobody's benefit.
-func TestUnreadWatchesHaveNoExcessWhileNobodyLacksMemory(t *testing.T) {
+// Watches that resume at different revisions get parts of the same events.
+func TestSmallRoundsOfOneHistoryLoseNothing(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
-		w := s.openWatch(t, testKey, false)
-		for range 2 {
-			release := s.occupy(s.memory.mark(fullMark))
-			s.put(t, testKey, previousSize)
-			_, excess := w.Holdings()
-			assert.Zero(t, excess)
-			s.memory.isMissed.Store(true) // it must end with the shortage
-			release()
-			must.Get(w.Next(t.Context()))(t)
-			w.awaitIdle(t)
+		const puts = 1200 // more than the hub keeps
+		for range puts {
+			s.put(t, testKey, 1)
+		}
+		require.NoError(t, s.Sync())
+		defer s.occupy(s.memory.mark(lastMark) + 1)()
+		var streams []*WatchStream
+		s.withHub(func(h *mvcc.Hub, _ *mvcc.Store) []mvcc.WatchResponse { // all in one round
+			for from := range int64(3) {
+				w := s.OpenWatches()
+				h.Create(w.id, &pb.WatchCreateRequest{Key: testKey, StartRevision: from%2 + 1})
+				streams = append(streams, w)
+			}
+			return nil
+		})
+		s.catchUp <- struct{}{}
+		for _, w := range streams {
+			requireVersions(t, w, puts)
+		}
+		assert.Zero(t, s.memory.extra.Load())
+	})
+}
+
+// Each slow watcher would otherwise hold one more revision, however many they are.
+func TestRevisionsShareTheReserveWhileMemoryIsExceeded(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		txn := &pb.TxnRequest{}
+		for i := range 128 {
+			put := &pb.PutRequest{Key: fmt.Append(nil, "p", i), Value: make([]byte, 1000)}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		request := &pb.WatchCreateRequest{Key: []byte("p"), RangeEnd: []byte("q"), StartRevision: s.apply(t, txn)}
+		require.NoError(t, s.Sync())
+		before := s.memory.mark(lastMark) + 1
+		defer s.occupy(before)()
+		var streams []*WatchStream
+		for range 40 {
+			w := s.OpenWatches()
+			w.Create(request)
+			synctest.Wait()
+			streams = append(streams, w)
+		}
+		assert.Less(t, s.WatchMemory()-before, s.memory.mark(reserveSize))
+		for _, w := range streams { // each that is read makes room for the next
+			synctest.Wait()
+			require.Len(t, w.waiting, 2, "the creation and the revision")
+			w.Close()
 		}
 	})
 }
@@ -288,7 +327,10 @@ func TestConversionsToJSONTakeTurns(t *testing.T) {
 			require.ElementsMatch(t, want, got)
 		}
 		expect(0, 1) // full queues must not stop them all
-		own, excess := streams[0].Holdings()
+		_, _, lacks := streams[2].Holdings()
+		assert.True(t, lacks)
+		own, excess, lacks := streams[0].Holdings()
+		assert.False(t, lacks)
 		assert.InDelta(t, 3*previousSize+previousSize/7, own, 1000)
 		assert.InDelta(t, 7*3*previousSize, excess, 10_000)
 		cancels[2]()
@@ -331,11 +373,10 @@ func TestManySmallEventsCountUntilEachIsRead(t *testing.T) {
 		}
 		each := s.WatchMemory() / puts
 		defer s.occupy(s.memory.mark(lastMark))()
-		s.memory.isMissed.Store(true)
 		read := len(must.Get(w.Next(t.Context()))(t))
 		require.Less(t, read, puts)
 		must.Get(w.Next(t.Context()))(t)
-		own, _ := w.Holdings()
+		own, _, _ := w.Holdings()
 		assert.Equal(t, int64(puts-read)*each, own)
 	})
 }

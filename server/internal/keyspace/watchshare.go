@@ -51,14 +51,17 @@ func (w *WatchStream) unshared() int64 {
 }
 
 // Holdings implements [optional.CountedWatches].
-func (w *WatchStream) Holdings() (own, excess int64) {
-	excess = w.service.memory.excess()
-	if excess > 0 {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		own = w.unshared()
+func (w *WatchStream) Holdings() (own, excess int64, lacks bool) {
+	m := &w.service.memory
+	excess = m.excess()
+	if excess <= 0 {
+		return 0, excess, false
 	}
-	return own, excess
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	withoutRoom := m.withoutRoom.Load()
+	lacks = w.awaitsLoan.Load() || (withoutRoom != nil && (*withoutRoom)[w.id])
+	return w.unshared(), excess, lacks
 }
 
 // omittedFromFirst returns the bytes of the values that the oldest unread response lacks.
@@ -76,7 +79,9 @@ func (w *WatchStream) borrow(ctx context.Context, bytes int64) error {
 	if bytes == 0 {
 		return nil
 	}
+	w.awaitsLoan.Store(true)
 	l, err := w.service.memory.borrow(ctx, bytes)
+	w.awaitsLoan.Store(false)
 	if err != nil {
 		return err
 	}
