@@ -64,8 +64,9 @@ func TestEachCallNeedsItsPermission(t *testing.T) {
 		}
 	}
 	f.want(asOwner, "session", session, 200, "(owner)")
-	f.want(headers{"Origin": "http://other.test"}, "session", session, 200, "!(owner)",
-		"Only this server's clients")
+	otherSite := headers{"Origin": "http://other.test"}
+	f.want(otherSite, "session", session, 200, "!(owner)")
+	f.want(otherSite, "sessions", object{}, 200, "Only this server's clients")
 }
 
 // A user who removes their name from the ACL of / can be locked out as anonymous.
