@@ -14,8 +14,8 @@ const (
 // CountedWatches are gateway.Watches that limit the memory of all streams together.
 type CountedWatches interface {
 	// Holdings returns about how many bytes the end of this stream would free, how many all streams
-	// hold or wait for beyond their limit, and whether this one waits for memory. It may be called
-	// at any time, and never hangs.
+	// hold or wait for beyond their limit, and whether this one lacks memory. It may be called at
+	// any time, and never hangs.
 	Holdings() (own, excess int64, lacks bool)
 }
 

@@ -53,7 +53,7 @@ type watchMemory struct {
 
 	mu          sync.Mutex // the last lock that a goroutine takes
 	queued      atomic.Int64
-	extra       atomic.Int64 // the part of queued that was added while the memory was exceeded
+	extra       atomic.Int64 // the part of queued that is history from the reserve
 	lent        atomic.Int64
 	values      map[*mvccpb.KeyValue]int // the large values, and how many holdings have each
 	fromReserve int64                    // not part of lent
@@ -69,6 +69,7 @@ type holding struct {
 	small      int64              // without them
 	omitted    int64              // the values that it lacks, because they did not fit; sending needs a loan
 	freshUntil proto.Millis       // see burstTime
+	isLate     bool               // it was added while the memory was exceeded
 	isExtra    bool               // see [watchMemory]
 	streams    atomic.Int64
 }
@@ -174,7 +175,10 @@ func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
 		h = newHolding(withoutLargeValues(r.Events))
 		h.omitted, added = large, h.small
 	}
-	h.isExtra = m.isExceeded()
+	// Only what eventsForRound can have allowed uses the reserve.
+	h.isLate = m.isExceeded()
+	isSmall := int64(len(h.events))*maxEventBytes <= m.mark(reserveSize)/2
+	h.isExtra = h.isLate && mark != lastMark && isSmall
 	if h.isExtra {
 		m.extra.Add(h.small)
 	}

@@ -275,6 +275,26 @@ func TestRevisionsShareTheReserveWhileMemoryIsExceeded(t *testing.T) {
 	})
 }
 
+// Nothing makes the keys of a new deletion wait, so the gateway must close those who do not read
+// them. They must not take the reserve from the history of others either.
+func TestNewDeletionWhileMemoryIsExceeded(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		for i := range 400 {
+			s.put(t, fmt.Append(nil, "p", i), 1)
+		}
+		defer s.occupy(s.memory.mark(lastMark) + 1)()
+		before, w := s.memory.eventsForRound(), s.OpenWatches()
+		w.Create(&pb.WatchCreateRequest{Key: []byte("p"), RangeEnd: []byte("q")})
+		s.put(t, []byte("p"), 1)
+		_, _, lacks := w.Holdings()
+		assert.False(t, lacks, "after a small event")
+		s.apply(t, &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q")})
+		_, _, lacks = w.Holdings()
+		assert.True(t, lacks)
+		assert.Equal(t, before, s.memory.eventsForRound())
+	})
+}
+
 func TestDeferredPutThatItsRevisionDeletes(t *testing.T) {
 	withLittleMemory(t, func(t *testing.T, s *Service, _ *WatchStream) {
 		key := []byte("short-lived")

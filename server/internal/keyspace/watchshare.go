@@ -61,6 +61,9 @@ func (w *WatchStream) Holdings() (own, excess int64, lacks bool) {
 	defer w.mu.Unlock()
 	withoutRoom := m.withoutRoom.Load()
 	lacks = w.awaitsLoan.Load() || (withoutRoom != nil && (*withoutRoom)[w.id])
+	// New events cannot wait. Large ones that found no room count as if they did.
+	overdraws := func(h *holding) bool { return h != nil && h.isLate && h.small > minAllowance }
+	lacks = lacks || slices.ContainsFunc(w.held, overdraws)
 	return w.unshared(), excess, lacks
 }
 
