@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -180,4 +181,53 @@ func TestResponseKeepsOnlyItsOwnEventsInMemory(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, out, 2, "short backlogs need no round")
 	assert.NotSame(t, &out[0].Events[1], &out[1].Events[0])
+}
+
+// The watches of one round share its events, whether these come from memory or from the storage.
+func TestWatchesShareTheEventsOfARound(t *testing.T) {
+	for _, isRecent := range []bool{true, false} {
+		s := newTestStore(t, Options{})
+		hub, txn := NewHub(s.Revision()), &pb.TxnRequest{}
+		for i := range 100 {
+			put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: fmt.Append(nil, "k", i)}}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: put})
+		}
+		res := mustApply(t, s.Store, txn)
+		must.Get(hub.Publish(res.Revision, res.Events, s.Store))(t)
+		if !isRecent {
+			hub = NewHub(s.Revision())
+		}
+		for id := range StreamID(4) {
+			end := fmt.Append(nil, "l", id)
+			hub.Create(id, &pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: end, StartRevision: res.Revision})
+		}
+		hub.LimitEvents(300)
+		out, round, err := hub.StartCatchUp(s.Store)
+		require.NoError(t, err)
+		if !isRecent {
+			view := s.storage.View()
+			require.NoError(t, round.Read(view))
+			view.Close()
+			out = must.Get(hub.FinishCatchUp(round, s.Store))(t)
+			assert.Empty(t, hub.StreamsWithoutRoom(), "the next round has room for the others")
+			hub.LimitEvents(0)
+			assert.Len(t, hub.StreamsWithoutRoom(), 2)
+		}
+		assert.Len(t, out, 2, "recent: %t", isRecent)
+	}
+}
+
+func TestPutAtReturnsOnlyThePutOfItsRevision(t *testing.T) {
+	s := newTestStore(t, Options{})
+	key, first := []byte("k"), mustApply(t, s.Store, put("k", "v", 0)).Revision
+	mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: key})
+	mustApply(t, s.Store, put("k", "w", 0))
+	mustApply(t, s.Store, put("other", "", 0))
+	for rev, want := range map[int64]string{first - 1: "", first: "v", first + 1: "", first + 2: "w", first + 3: ""} {
+		got := ""
+		if kv := must.Get(s.PutAt(key, rev))(t); kv != nil {
+			got = string(kv.Value)
+		}
+		assert.Equal(t, want, got, "revision %d", rev)
+	}
 }

@@ -45,3 +45,18 @@ func TestUnreadWatchesStayUnlessAnotherConnectionWaits(t *testing.T) {
 		}
 	})
 }
+
+type greedyWatches struct{}
+
+func (greedyWatches) Holdings() (own, excess int64, lacks bool) { return 1 << 20, 1 << 30, true }
+
+func TestLastWaitingConnectionStays(t *testing.T) {
+	withClients(t, 1000, 3, func(t *testing.T, c []*Conn) {
+		for _, conn := range c {
+			conn.AddWatches(greedyWatches{})
+			conn.unreadChecks = stallChecks
+		}
+		c[0].limit.closeUnreadWatches()
+		assert.Len(t, c[0].limit.conns, 1)
+	})
+}

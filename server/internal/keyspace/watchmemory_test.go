@@ -485,3 +485,73 @@ func TestSmallRoundsLeaveRoomForPreviousValues(t *testing.T) {
 		}
 	})
 }
+
+// history opens a stream that watches the keys with a prefix from a revision on.
+func (s *Service) history(prefix byte, from int64) *WatchStream {
+	w := s.OpenWatches()
+	w.Create(&pb.WatchCreateRequest{
+		Key:           []byte{prefix},
+		RangeEnd:      []byte{prefix + 1},
+		StartRevision: from,
+		PrevKv:        true,
+	})
+	return w
+}
+
+// deleteMany puts keys with a prefix, and returns a request that deletes them.
+func (s *Service) deleteMany(t *testing.T, prefix byte, keys, size int) *pb.DeleteRangeRequest {
+	for i := range keys {
+		s.put(t, fmt.Append([]byte{prefix}, i), size)
+	}
+	return &pb.DeleteRangeRequest{Key: []byte{prefix}, RangeEnd: []byte{prefix + 1}}
+}
+
+// The copy of one stream, the loan of another and the next round would not fit together.
+func TestOnlyNewHugeRevisionsAreQueuedWhole(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		deletion := s.deleteMany(t, 'p', 5, previousSize)
+		live := s.history('p', 0)
+		revision := s.apply(t, deletion)
+		synctest.Wait()
+		events := must.Get(live.Next(t.Context()))(t)
+		for len(events[0].Events) == 0 {
+			events = must.Get(live.Next(t.Context()))(t)
+		}
+		huge := &mvcc.WatchResponse{Events: events[0].Events, Bytes: events[0].Bytes}
+		live.Close()
+		queued := s.memory.hold(huge, lastMark)
+		assert.Zero(t, queued.omitted)
+		s.memory.release(queued)
+		s.history('p', revision)
+		synctest.Wait()
+		assert.Less(t, s.WatchMemory(), int64(previousSize))
+	})
+}
+
+// Previous values below the size that can be omitted are bounded only by making the watch lag.
+func TestPreviousValuesWaitWhileMemoryIsExceeded(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		deletion := s.deleteMany(t, 'p', 600, 1000)
+		early, w := s.openWatch(t, testKey, false), s.history('p', 0)
+		s.put(t, testKey, previousSize)
+		defer s.occupy(s.memory.mark(lastMark) + previousSize/2)()
+		s.put(t, []byte("other"), 1) // the limit applies from the next write on
+		s.apply(t, deletion)
+		require.NoError(t, s.Sync())
+		synctest.Wait()
+		require.Len(t, w.waiting, 1, "only the creation")
+		_, _, lacks := early.Holdings()
+		assert.False(t, lacks, "its event has found room")
+		early.Close() // its one event ends the excess
+		synctest.Wait()
+		assert.Len(t, w.waiting, 2)
+	})
+}
+
+func TestSmallLoanPassesAsTheOnlyOneThatWaits(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		m := &s.memory
+		defer m.giveBack(must.Get(m.borrow(t.Context(), m.mark(lastMark)))(t))
+		m.giveBack(must.Get(m.borrow(t.Context(), previousSize))(t))
+	})
+}
