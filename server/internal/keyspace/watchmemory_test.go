@@ -243,6 +243,7 @@ func TestSmallRoundsOfOneHistoryLoseNothing(t *testing.T) {
 		for _, w := range streams {
 			requireVersions(t, w, puts)
 		}
+		synctest.Wait() // the round that queued the last events holds them too
 		assert.Zero(t, s.memory.extra.Load())
 	})
 }
