@@ -54,6 +54,7 @@ not_raced='\./(sim|lab|bench|interop.*|internal/data/persist|cmd/zebu|recipes|in
 # These tests spend their time computing in one goroutine, which the race detector makes very slow.
 slow_with_race='^Test(CorruptPages|EveryCorruptByteIsDetected|RecoveryAfterEvery.*|AnyMessage'
 slow_with_race="$slow_with_race|RestoreLimitsItsMemory|HugeFileIsNoExport|ExportIsComplete"
+slow_with_race="$slow_with_race|PowerCutInCutover|PowerCutInImportOfASingleMember"
 slow_with_race="$slow_with_race|WhateverIsAppliedCanBeStored|ManyLeases|CacheLimit)\$"
 
 # concurrent_packages prints those that start goroutines, and those with locks whose tests do.
