@@ -225,6 +225,9 @@ func (s *Store) createDir(dir string, exists bool) error {
 		last := parents[len(parents)-1]
 		parents = append(parents, filepath.Dir(last))
 		_, err := s.opt.FS.Stat(filepath.Dir(last))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			return err
+		}
 		isNew = errors.Is(err, fs.ErrNotExist) && last != filepath.Dir(last)
 	}
 	if !exists { // a read-only file system refuses even to make an existing directory
