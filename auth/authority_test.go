@@ -392,6 +392,8 @@ func TestCorruption(t *testing.T) {
 	}{
 		{StateKey, nil}, {StateKey, []byte{2, 0, 0, 0, 0, 0, 0, 0, 1}}, {StateKey, []byte{1}},
 		{"", nil}, {"u", nil}, {"x1", nil}, {"uv", user}, {"ru", []byte{0xff}}, {"uu", user[:len(user)-1]}, {"rr", user},
+		// The name is intact, and the field after it is truncated.
+		{"uu", append(bytes.Clone(user), 0x12, 9)}, {"ru", append(bytes.Clone(user), 0x12, 9)},
 	}
 	for _, c := range cases {
 		s := newServer(t, Options{})
