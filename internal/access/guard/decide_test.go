@@ -35,6 +35,9 @@ func openServer() Facts {
 var changes = map[string]func(*Facts){
 	"allow":           func(f *Facts) { f.Policy = conf.AnonymousAllow },
 	"deny":            func(f *Facts) { f.Policy = conf.AnonymousDeny },
+	"owner":           func(f *Facts) { f.Policy = conf.AnonymousOwner },
+	"is-owner":        func(f *Facts) { f.IsOwner = true },
+	"has-viewers":     func(f *Facts) { f.HasViewers = true },
 	"no-credentials":  func(f *Facts) { f.AuthLevel = NoCredentials },
 	"no-permission":   func(f *Facts) { f.AuthLevel = NoPermission },
 	"named-ip":        func(f *Facts) { f.AuthLevel = NamedAddress },
@@ -50,6 +53,7 @@ var changes = map[string]func(*Facts){
 	"tls-without-ca":  func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, false}} },
 	"probe-port":      func(f *Facts) { f.ClientPorts = append(f.ClientPorts, Port{Addr: localhost}) },
 	"loopback-only":   func(f *Facts) { f.ClientPorts = []Port{{Addr: localhost}} },
+	"other-loopback":  func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("127.0.0.2")}} },
 	"other-interface": func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("192.0.2.7")}} },
 	"certificate":     func(f *Facts) { f.ClientCertificate = true },
 	"enforce":         func(f *Facts) { f.LacksScheme = true },
@@ -106,6 +110,7 @@ func TestDecide(t *testing.T) {
 		{"enforce allow", nil, ""},
 		{"enforce tls-only certificate", ofRoot, override},
 		{"enforce-x509 tls-only certificate", nil, ""},
+		{"enforce-x509 tls-without-ca", ofRoot, override},
 		{"enforce-x509 certificate", ofZnodes, "must authenticate"}, // no port with TLS in reach
 
 		{"loopback-only", ofZnodes, override},
@@ -113,12 +118,15 @@ func TestDecide(t *testing.T) {
 		{"loopback-only at-127.0.0.2", ofZnodes, "no client port"},
 		{"loopback-only at-localhost", nil, ""},
 		{"loopback-only super", nil, ""},
+		{"other-loopback at-localhost", ofZnodes, "no client port"},
 		{"other-interface", ofZnodes, "no client port"},
 		{"other-interface at-localhost", nil, ""},
 
 		{"shut-out", whole, override},
 		{"shut-out same-machine", nil, ""},
 		{"shut-out at-localhost", nil, ""},
+		{"shut-out at-localhost owner", whole, "root or the server's user"},
+		{"shut-out at-localhost owner is-owner", nil, ""},
 		{"shut-out named-ip", nil, ""},
 		{"shut-out allow", nil, ""},
 
@@ -131,6 +139,7 @@ func TestDecide(t *testing.T) {
 		{"etcd-tls", []Need{Backup}, "HTTPS"},
 		{"etcd-tls https", nil, ""},
 		{"etcd-mtls https super", ofKeys, override},
+		{"etcd-mtls https super at-localhost", ofKeys, "client certificates"},
 		{"etcd-mtls etcd-cert", nil, ""},
 		{"etcd-users super allow", []Need{Backup}, "role root"},
 		{"etcd-root", nil, ""},
@@ -151,7 +160,9 @@ func TestDecide(t *testing.T) {
 				t.Errorf("%q, need %d: %q lacks %q", tt.changes, need, r.Text, tt.text)
 			}
 		}
-		assert.NotNil(t, Decide(0, &f), "%q: a route without a need is open", tt.changes)
+		for _, need := range []Need{0, Clients, Sessions, Sessions + 1} {
+			assert.NotNil(t, Decide(need, &f), "%q: need %d has no rule here", tt.changes, need)
+		}
 	}
 }
 

@@ -45,6 +45,52 @@ func TestViewerNeedsAHostNameOfTheServer(t *testing.T) {
 	assert.Error(t, guardWith("deny viewer foreign-host").View(t.Context(), &Visit{}).Znodes)
 }
 
+// shown names the parts of a view that the visitor may see.
+func shown(v View) string {
+	var parts []string
+	for i, err := range []error{v.Znodes, v.Keys, v.Sessions} {
+		if err == nil {
+			parts = append(parts, []string{"znodes", "keys", "sessions"}[i])
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// Reports name the znodes and keys that clients use, which only their readers may learn.
+func TestViewShowsOnlyWhatTheVisitorCouldRead(t *testing.T) {
+	for facts, want := range map[string]string{
+		"":                       "znodes keys sessions",
+		"shut-out":               "keys",
+		"etcd-users":             "znodes sessions",
+		"etcd-root":              "znodes keys sessions",
+		"etcd-loopback":          "znodes sessions",
+		"etcd-mtls etcd-root":    "znodes sessions",
+		"deny":                   "",
+		"no-permission":          "",
+		"foreign-host":           "",
+		"deny has-viewers":       "",
+		"deny viewer etcd-users": "znodes keys",
+		"deny has-viewers super": "znodes keys sessions",
+		"shut-out has-viewers":   "keys",
+		"etcd-users has-viewers": "znodes sessions",
+	} {
+		view := guardWith(facts).View(t.Context(), &Visit{Scheme: "digest"})
+		assert.Equal(t, want, shown(view), "%q", facts)
+	}
+}
+
+// With the id of a session, a client can take it over.
+func TestStrictPoliciesHideSessions(t *testing.T) {
+	for _, policy := range []string{conf.AnonymousOwner, conf.AnonymousDeny} {
+		for facts, want := range map[string]bool{"": false, "viewer": false, "super": true} {
+			g := guardWith(policy + " shut-out " + facts)
+			g.Policy = policy
+			err := g.Admit(t.Context(), Sessions, &Visit{})
+			assert.Equal(t, want, err == nil, "%s %s: %v", policy, facts, err)
+		}
+	}
+}
+
 func TestViewAtEtcdPortNeedsRoot(t *testing.T) {
 	for facts, seesKeys := range map[string]bool{"": true, "etcd-users": false, "etcd-root": true} {
 		view := guardWith(facts).ViewAtEtcdPort(t.Context(), &Visit{})
