@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/security/kerberos"
+	"zebu/internal/security/sasl"
 	"zebu/internal/sys/javaopt"
 )
 
@@ -48,6 +49,50 @@ func TestIgnoredProperties(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A command that continued without its login would create znodes as an anonymous client.
+func TestBrokenClientSectionIsAnError(t *testing.T) {
+	const good = `Client { Module required username=a password="${pw}"; };`
+	loginOf := func(text, section string) (client.Login, error) {
+		p := ClientProperties{fileKey: filepath.Join(t.TempDir(), "jaas.conf"), "pw": "b"}
+		p["zookeeper.sasl.clientconfig"], p[profileKey] = section, krb5Conf(t, "")
+		require.NoError(t, os.WriteFile(p[fileKey], []byte(text), 0o600))
+		return p.Login()
+	}
+	login, err := loginOf(good, "")
+	require.NoError(t, err)
+	assert.NotNil(t, login)
+	for name, tt := range map[string]struct{ text, section string }{
+		"truncated":        {good[:len(good)-2], ""},
+		"other section":    {good, "App"},
+		"no user":          {"Client { Module required; };", ""},
+		"unknown property": {`Client { Module required username=a password="${other}"; };`, ""},
+		"no keytab":        {"Client { Krb5LoginModule required useKeyTab=true keyTab=none; };", ""},
+	} {
+		_, err := loginOf(tt.text, tt.section)
+		assert.Error(t, err, name)
+	}
+}
+
+// In DIGEST-MD5, the server proves that it knows the password too.
+func TestPasswordLoginAuthenticatesBothSides(t *testing.T) {
+	login := func(password, proof string) error {
+		server := sasl.NewServer(sasl.ClientPort, "nonce", func(string) (string, bool) {
+			return "right", true
+		})
+		send := func(token []byte) ([]byte, error) {
+			response, err := server.Step(token)
+			if server.Done() && proof != "" {
+				response = []byte(proof)
+			}
+			return response, err
+		}
+		return PasswordLogin("bob", password)(t.Context(), client.Peer{}, send)
+	}
+	assert.NoError(t, login("right", ""))
+	assert.ErrorIs(t, login("wrong", ""), sasl.ErrDenied)
+	assert.ErrorIs(t, login("right", "rspauth=00000000000000000000000000000000"), sasl.ErrDenied)
 }
 
 func TestServiceIsThatOfTheReachedAddress(t *testing.T) {

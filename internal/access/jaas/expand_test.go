@@ -56,3 +56,26 @@ func TestPasswordFromProperty(t *testing.T) {
 	assert.Empty(t, public["app.pw"])
 	assert.Equal(t, path, public[fileKey])
 }
+
+// Otherwise the text of the reference, which is no secret, would be the password.
+func TestQuorumPasswordFromProperty(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "jaas.conf")
+	text := `QuorumServer { DigestLoginModule required user_zk="${accepted}"; };
+		QuorumLearner { DigestLoginModule required username=zk password="${sent}"; };`
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	with := func(defines ...string) *conf.Config {
+		c, err := conf.Load(conf.Options{Define: append(defines, fileKey+"="+path)})
+		require.NoError(t, err)
+		c.Quorum.SASL = true
+		return c
+	}
+	_, err := QuorumLoginOf(with("sent=b"))
+	assert.ErrorContains(t, err, "pass -Daccepted=VALUE")
+	c := with("accepted=a", "sent=b")
+	login, err := QuorumLoginOf(c)
+	require.NoError(t, err)
+	want := QuorumLogin{User: "zk", Password: "b", Users: map[string]string{"zk": "a"}}
+	assert.Equal(t, want, *login)
+	assert.NotContains(t, PublicProperties(c), "accepted")
+	assert.NotContains(t, PublicProperties(c), "sent")
+}

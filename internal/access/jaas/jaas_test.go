@@ -86,6 +86,8 @@ func TestParse(t *testing.T) {
 			map[string]string{"x": "\"\\\n\tAA4\x277q"}, 1}}}},
 		{"comments between tokens", "A/*x*/{//y\nb required/**/x/*\n*/=/*=*/1;}//\n;", File{"A": {{"b", "required",
 			map[string]string{"x": "1"}, 2}}}},
+		{"a user in a comment", "A{b required\n/ user_a=1\n/*\nuser_b=2*/ x=9*0// user_c=3\n;};//",
+			File{"A": {{"b", "required", map[string]string{"x": "9*0"}, 1}}}},
 		{"no module", "A{};", File{"A": nil}},
 		{"a line's end in a string", "A{b required x=\"1\\\n2\";\nc optional;};", File{"A": {{"b", "required",
 			map[string]string{"x": "1\n2"}, 1}, {"c", "optional", map[string]string{}, 3}}}},
@@ -159,6 +161,9 @@ func TestParseErrors(t *testing.T) {
 		{"A {\n b required x=1\n};", `f:3: found "}", want ;`},
 		{"A {\n b required;\n}\nB", "f:4: found a word, want ;"},
 		{`A { b required password "secret"; };`, "f:1: found a word, want ="},
+		// A slash in a password without quotes must not cut it short.
+		{"A { b required x=a/b\n; };", `f:1: found "/", want ;`},
+		{"A { b required x=/b\n c; };", `f:1: found "/", want the value of x`},
 		{"A { b required; };\n\nA { b required; };", "f:3: section A is defined twice"},
 		{"A { b required x=\"1\n\"; };", "f:1: the string is not closed"},
 		{"A { b required x=\"1\\", "f:1: the string is not closed"},

@@ -108,6 +108,34 @@ func TestKerberosLogin(t *testing.T) {
 	}
 }
 
+// A server with a broken section must not start, because it could not authenticate its peers.
+func TestQuorumNeedsBothKeytabs(t *testing.T) {
+	section := func(options string) string {
+		return " {" + krb5Module + `useKeyTab=true principal="zookeeper/zk1@A" ` + options + "; };"
+	}
+	good := section(`keyTab="` + writeKeytab(t, 0o600) + `"`)
+	loginOf := func(server, learner string) (*QuorumLogin, error) {
+		c := load(t, "QuorumServer"+server+"QuorumLearner"+learner, "", "FILE")
+		c.Quorum.SASL, c.Kerberos.File = true, krb5Conf(t, "")
+		return QuorumLoginOf(c)
+	}
+	login, err := loginOf(good, good)
+	require.NoError(t, err)
+	assert.NotNil(t, login.Kerberos.Service)
+	assert.NotNil(t, login.Kerberos.Login)
+	for _, bad := range []string{
+		section(""),
+		section(`keyTab="/nowhere/zk.keytab"`),
+		strings.Replace(good, "zk1@", "zk2@", 1),
+		" { DigestLoginModule required username=a password=b user_a=b; };",
+	} {
+		_, err = loginOf(bad, good)
+		assert.ErrorContains(t, err, "QuorumServer", bad)
+		_, err = loginOf(good, bad)
+		assert.ErrorContains(t, err, "QuorumLearner", bad)
+	}
+}
+
 func TestQuorumNeedsKDC(t *testing.T) {
 	module := " {" + krb5Module + `useKeyTab=true keyTab="` + writeKeytab(t, 0o600) + `" principal="zookeeper/zk1@A"; };`
 	c := load(t, "QuorumServer"+module+"QuorumLearner"+module, "", "FILE")
