@@ -2,6 +2,7 @@ package limit
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,38 @@ func TestConnectionsShareARate(t *testing.T) {
 	text := journal.Latest(incident.Query{})[0].Text
 	assert.Contains(t, text,
 		"alice) exceeds "+conf.IdentityRequestsKey+"=100: a request was delayed")
+}
+
+func TestEachRateStopsAFlood(t *testing.T) {
+	one := conf.Limit{Max: 1}
+	for _, tt := range []struct {
+		limits conf.ClientLimits
+		want   string
+	}{
+		{conf.ClientLimits{AddressRequests: one}, "requests of address"},
+		{conf.ClientLimits{AddressBytes: one}, "bytes of address, replies of address"},
+		{conf.ClientLimits{IdentityRequests: one}, "requests of identity"},
+		{conf.ClientLimits{IdentityBytes: one}, "bytes of identity, replies of identity"},
+	} {
+		var stopped []string
+		for name, flood := range map[string]func(*Client){
+			"requests": func(c *Client) { c.Admit(1e6, 0, MaxDelay) },
+			"bytes":    func(c *Client) { c.Admit(0, 1e6, MaxDelay) },
+			"replies":  func(c *Client) { c.Replied(1e6) },
+		} {
+			l, _ := newLimiter(t, tt.limits)
+			flood(client(l, "a", "alice:secret"))
+			for shared, next := range map[string]*Client{
+				"address":  client(l, "a", "bob:secret"),
+				"identity": client(l, "b", "alice:secret"),
+			} {
+				if _, ok := next.Admit(1, 1, MaxDelay); !ok {
+					stopped = append(stopped, name+" of "+shared)
+				}
+			}
+		}
+		assert.ElementsMatch(t, strings.Split(tt.want, ", "), stopped)
+	}
 }
 
 func TestLargeRequestDelaysTheNextOne(t *testing.T) {
