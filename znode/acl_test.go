@@ -103,6 +103,12 @@ func TestFixupACL(t *testing.T) {
 		id("ip", "01.2.3.4"):          true,
 		id("ip", "1.2.3.4/0"):         true,
 		id("ip", "1.2.3.4/33"):        false,
+		id("ip", "1.2.3.4/-1"):        false, // it would match all addresses
+		id("ip", "1.2.3.-1"):          false,
+		id("ip", "1.2.3.255"):         true,
+		id("ip", "00001::"):           false,
+		id("x509", "CN=a"):            true,
+		id("x509", "a"):               false,
 		id("ip", "1.2.3"):             false,
 		id("ip", "1.2.3.4.5"):         false,
 		id("ip", "1.2.3.256"):         false,
@@ -129,6 +135,40 @@ func TestFixupACL(t *testing.T) {
 	for who, want := range valid {
 		_, err := New(full).FixupACL(nil, []proto.ACL{{Perms: 1, ID: who}}, nil)
 		assert.Equal(t, want, err == proto.OK, "%v: %v", who, err)
+	}
+}
+
+// No provider has verified an identity of a disabled scheme.
+func TestDisabledSchemes(t *testing.T) {
+	tree := New(Options{NoDigestACL: true})
+	for _, who := range []proto.ID{id("digest", "u:x"), id("sasl", "bob"), id("x509", "CN=a")} {
+		acl, ids := []proto.ACL{{Perms: proto.PermAll, ID: who}}, []proto.ID{who}
+		assert.False(t, tree.Permits(acl, proto.PermRead, ids), who.Scheme)
+		_, err := tree.FixupACL(nil, acl, ids)
+		assert.Equal(t, proto.ErrInvalidACL, err, who.Scheme)
+	}
+}
+
+// The AdminServer treats a caller with explicit permissions on / as an administrator.
+func TestPermitsExplicitly(t *testing.T) {
+	bob := id("digest", "bob:hash")
+	acl := []proto.ACL{
+		{Perms: proto.PermAll, ID: worldAnyone},
+		{Perms: proto.PermAdmin, ID: alice},
+		{Perms: proto.PermAll &^ proto.PermAdmin, ID: bob},
+	}
+	for who, want := range map[proto.ID]bool{
+		alice:                       true,
+		id("super", ""):             true,
+		bob:                         false,
+		id("digest", "alice:wrong"): false,
+		worldAnyone:                 false,
+	} {
+		for _, skip := range []bool{false, true} {
+			tree := New(Options{SkipACL: skip})
+			got := tree.PermitsExplicitly(acl, proto.PermAdmin, []proto.ID{who})
+			assert.Equal(t, want, got, "%v, skipACL %t", who, skip)
+		}
 	}
 }
 

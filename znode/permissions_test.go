@@ -1,6 +1,8 @@
 package znode
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -144,4 +146,86 @@ func TestAccessToWholeTrees(t *testing.T) {
 			assert.Equal(t, mayRead, g.MayReadTxn(g.lastTxn, ids), what...)
 		}
 	}
+}
+
+// The names of children need the permission READ on their parent, as with getChildren.
+func TestSubtreeHidesChildrenOfUnreadableNodes(t *testing.T) {
+	for _, tt := range []struct {
+		guarded               string
+		ids                   []proto.ID
+		children, descendants []string
+	}{
+		{"/p", nil, nil, nil},
+		{"/p/n", nil, []string{"leaf", "n"}, []string{"/p/leaf", "/p/n"}},
+		{"/p/n", aliceIDs, []string{"leaf", "n"}, []string{"/p/leaf", "/p/n", "/p/n/c"}},
+	} {
+		sub := newGuardedTree(t, tt.guarded, alice, proto.PermRead).Subtree("/p", tt.ids)
+		var children, descendants []string
+		for n := range sub.Children {
+			children = append(children, n.Name())
+		}
+		for path := range sub.Descendants {
+			descendants = append(descendants, strings.Clone(path))
+		}
+		assert.ElementsMatch(t, tt.children, children, "%s for %v", tt.guarded, tt.ids)
+		assert.ElementsMatch(t, tt.descendants, descendants, "%s for %v", tt.guarded, tt.ids)
+	}
+}
+
+// A backup must not hand out a transaction whose ACL is unknown.
+func TestTruncatedTransactionIsUnreadable(t *testing.T) {
+	g := newGuardedTree(t, "/p/n", alice, proto.PermAll)
+	var h proto.TxnHeader
+	d := proto.NewDecoder(g.lastTxn)
+	h.Decode(&d)
+	setACL := proto.SetACLTxn{Path: "/p/n", ACL: g.ACL(g.Lookup("/p/n"))}
+	txn := setACL.Append(h.Append(nil))
+	for n := range len(txn) {
+		assert.False(t, g.MayReadTxn(txn[:n], nil), "%d bytes of a setACL", n)
+	}
+	h.Type = proto.OpMulti
+	create := (&proto.CreateTxn{Path: "/p/new", ACL: setACL.ACL}).Append(nil)
+	for n := range len(create) {
+		txn := proto.AppendInt32(proto.AppendInt32(h.Append(nil), 1), int32(proto.OpCreate))
+		txn = proto.AppendStr(txn, string(create[:n]))
+		assert.False(t, g.MayReadTxn(txn, nil), "%d bytes of a create in a multi", n)
+	}
+}
+
+// The multi would replace a protected node with an open one. The next request is planned before
+// the failed multi is applied.
+func TestFailedMultiLeavesNoOpenACL(t *testing.T) {
+	for _, remove := range []proto.OpCode{proto.OpDelete, proto.OpTryRemove} {
+		g := newGuardedTree(t, "/p/leaf", alice, proto.PermRead)
+		header := func(op proto.OpCode) []byte {
+			return (&proto.MultiHeader{Op: op, Err: -1}).Append(nil)
+		}
+		multi := slices.Concat(
+			header(remove), pathAnd("/p/leaf", -1),
+			header(proto.OpCreate), createBody("/p/leaf", openACL),
+			multiOf(proto.OpCheck, pathAnd("/missing", -1)))
+		set := (&proto.SetDataRequest{Path: "/p/leaf", Version: -1}).Append(nil)
+		plan := func(after proto.Zxid, op proto.OpCode, body []byte) []byte {
+			r := &Request{Session: 1, Op: op, Body: body, IDs: aliceIDs}
+			return g.planner.Plan(nil, r, g.LastZxid()+after, 0)
+		}
+		first, second := plan(1, proto.OpMulti, multi), plan(2, proto.OpSetData, set)
+		var res Result
+		apply(t, g.Tree, first, &res)
+		require.Len(t, res.Ops, 3, "%v", remove)
+		require.Equal(t, proto.ErrNoNode, res.Ops[2].Err, "%v", remove)
+		apply(t, g.Tree, second, &res)
+		assert.Equal(t, proto.ErrNoAuth, res.Err, "%v", remove)
+	}
+}
+
+// Servers compare this digest. One that has missed a setACL keeps a revoked permission valid.
+func TestACLDigestDependsOnTheCurrentACLs(t *testing.T) {
+	g := newGuardedTree(t, "/p/n", alice, proto.PermAll)
+	revoked := newGuardedTree(t, "/p/n", alice, proto.PermRead)
+	assert.NotEqual(t, revoked.ACLDigest(), g.ACLDigest())
+	acl := []proto.ACL{{Perms: proto.PermRead, ID: alice}}
+	revoke := proto.SetACLRequest{Path: "/p/n", ACL: acl, Version: -1}
+	require.Equal(t, proto.OK, g.write(super, proto.OpSetACL, revoke.Append(nil)))
+	assert.Equal(t, revoked.ACLDigest(), g.ACLDigest())
 }

@@ -154,6 +154,8 @@ func TestUnknownACL(t *testing.T) {
 			"%v allows access without authentication", acl)
 		assert.True(t, tr.Permits(acl, proto.PermRead, []proto.ID{{Scheme: "super"}}),
 			"the super user has no access")
+		sub := tr.Subtree("/a", nil)
+		assert.False(t, sub.Readable(sub.Top()), "an export shows the node")
 		check(t, tr)
 		tr = reload(t, tr, tr.opts)
 	}
