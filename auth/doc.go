@@ -26,5 +26,6 @@
 // Permissions are checked when a record is applied. The record contains the revision of users and
 // roles at which the user was authenticated. If users or roles have changed since, the check fails
 // with rpctypes.ErrGRPCAuthOldRevision, and the client must authenticate again. Therefore all
-// servers get the same result.
+// servers get the same result. As in etcd, a request that needs the root role ignores that
+// revision.
 package auth
