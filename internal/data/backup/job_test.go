@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"os"
 	"path"
 	"sync"
 	"testing"
@@ -156,6 +157,19 @@ func (m matchServer) RoundTrip(*http.Request) (*http.Response, error) {
 	p.Serving = true
 	header := http.Header{"Content-Type": {ContentType}}
 	return &http.Response{Header: header, Body: io.NopCloser(&body)}, NewWriter(&body).Position(&p)
+}
+
+func TestDryRunRefusesABackupWithoutAManifest(t *testing.T) {
+	job := idleJob(t, matchServer(Same))
+	list, err := List(job.Path)
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(list[0].file(manifestName)))
+	_, _, err = job.Plan(t.Context())
+	assert.ErrorIs(t, err, ErrCorrupt)
+
+	job.Path += "/new"
+	_, _, err = job.Plan(t.Context())
+	assert.NoError(t, err, "the job would create the directory")
 }
 
 func TestUnverifiedContinuityIsReported(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 // it would remove. It changes nothing.
 func (j *Job) Plan(ctx context.Context) (server string, remove []string, err error) {
 	j.dir, err = readDir(j.Path)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrCorrupt) {
 		j.dir, err = &Dir{Path: j.Path}, nil
 	}
 	if err != nil {
