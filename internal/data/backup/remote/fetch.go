@@ -108,6 +108,9 @@ func (d *download) logs(ctx context.Context, chain []*listing, b *backup.Backup)
 		err = d.file(ctx, l, next, backup.LogFile, 0)
 		if continues(b, next) {
 			err = cmp.Or(b.Extend(ctx, next), err)
+		} else if err == nil {
+			d.warn(fmt.Errorf("ignoring %s: it does not continue the log after zxid %v",
+				d.store.url(l.dir), b.Last.Zxid))
 		}
 		if err != nil {
 			return err

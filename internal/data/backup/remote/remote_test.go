@@ -223,6 +223,27 @@ func TestOnlyNeededObjectsBlockARestore(t *testing.T) {
 	}
 }
 
+// The newest backup has only its log so far, so a restore needs the log before it too.
+func TestFailedDownloadDoesNotDropTheNewestLog(t *testing.T) {
+	s := newSite(t)
+	s.upload("a")
+	s.snapshot()
+	b := s.newest()
+	b.Continues = true
+	require.NoError(t, b.SaveManifest())
+	s.upload("b")
+	s.lose(b.Name() + "/complete")
+	want, err := s.fetch("p", backup.Target{})
+	require.NoError(t, err)
+	for n, isDone := 1, false; !isDone; n++ {
+		s.requests, s.failAt = 0, n
+		if log, err := s.fetch("p", backup.Target{}); err == nil {
+			assert.Equal(t, want, log, "request %d has failed", n)
+		}
+		isDone = s.requests < n
+	}
+}
+
 func TestLastStateNeedsTheSnapshot(t *testing.T) {
 	for _, failure := range []error{nil, errInjected} {
 		s := newSite(t)

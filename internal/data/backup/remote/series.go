@@ -63,7 +63,7 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 		case b != nil && l.isComplete():
 			series.Dir.Backups = append(series.Dir.Backups, b)
 			series.chains[b], previous = []*listing{l}, b
-		case b != nil && previous != nil && series.endsBefore(previous, l) && continues(previous, b):
+		case b != nil && previous != nil && series.mayContinue(previous, l, b):
 			warn(fmt.Errorf("the snapshot of %s is incomplete: using only its log", b.Path))
 			series.chains[previous] = append(series.chains[previous], l)
 			if b.Last.Zxid >= previous.Last.Zxid {
@@ -100,9 +100,11 @@ func (s *Series) warnOfBreaks() {
 // hasShrunk compares the sizes of two snapshots.
 func hasShrunk(before, after int64) bool { return after < before/2 }
 
-// endsBefore reports whether l directly follows the chain of b.
-func (s *Series) endsBefore(b *backup.Backup, l *listing) bool {
-	return b.Number+len(s.chains[b]) == l.number
+// mayContinue reports whether the log of next, whose objects are l, directly follows the chain of
+// b. If the last manifest of b could not be read, only Fetch can tell where its log ends.
+func (s *Series) mayContinue(b *backup.Backup, l *listing, next *backup.Backup) bool {
+	isAdjacent := b.Number+len(s.chains[b]) == l.number
+	return isAdjacent && (continues(b, next) || (next.Continues && s.partial[b]))
 }
 
 // continues reports whether the log of next can be appended to that of b.
