@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"slices"
@@ -29,17 +30,20 @@ func snapshotStream(t *testing.T, z proto.Zxid) []byte {
 	return b.Bytes()
 }
 
+func txnOf(z proto.Zxid, op proto.OpCode, body []byte) []byte {
+	hdr := proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Time: proto.Millis(z * 1000), Type: op}
+	return append(hdr.Append(nil), body...)
+}
+
+func sessionTxn(z proto.Zxid) []byte {
+	return txnOf(z, proto.OpCreateSession, proto.AppendInt32(nil, 1000))
+}
+
 func logStream(t *testing.T, end proto.Zxid, txns ...proto.Zxid) []byte {
 	var b bytes.Buffer
 	w := NewWriter(&b)
 	for _, z := range txns {
-		hdr := proto.TxnHeader{
-			ClientID: proto.SessionID(z),
-			Zxid:     z,
-			Time:     proto.Millis(z * 1000),
-			Type:     proto.OpCreateSession,
-		}
-		require.NoError(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
+		require.NoError(t, w.Txn(sessionTxn(z)))
 	}
 	require.NoError(t, w.Position(positionAt(end)))
 	return b.Bytes()
@@ -110,7 +114,11 @@ func TestLogKeepsOnlyConfirmedTransactions(t *testing.T) {
 		many = append(many, z)
 	}
 	long := logStream(t, 5000, many...)
+	var otherKind bytes.Buffer
+	w := NewWriter(&otherKind)
+	require.NoError(t, errors.Join(w.frame(kindEtcd, sessionTxn(3)), w.Position(positionAt(3))))
 	for name, stream := range map[string][]byte{
+		"other kind":  otherKind.Bytes(),
 		"no position": long[:len(long)-1],
 		"gap":         logStream(t, 5, 3, 5),
 		"repetition":  logStream(t, 3, 2, 3),
