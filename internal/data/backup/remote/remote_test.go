@@ -160,8 +160,10 @@ func TestSimultaneousWriters(t *testing.T) {
 	require.NoError(t, err)
 	s.upload("other")
 	require.NoError(t, u.sendLogs(t.Context(), local))
-	_, err = s.fetch("p", backup.Target{})
-	require.ErrorContains(t, err, "two histories")
+	for _, target := range []backup.Target{{}, {Zxid: new(proto.Zxid(2))}} {
+		_, err = s.fetch("p", target)
+		require.ErrorContains(t, err, "two histories")
+	}
 	_, err = s.fetch("p", backup.Target{Zxid: new(proto.Zxid(1))})
 	require.NoError(t, err)
 	require.NoError(t, u.Flush(t.Context()))
@@ -245,14 +247,17 @@ func TestFailedDownloadDoesNotDropTheNewestLog(t *testing.T) {
 }
 
 func TestLastStateNeedsTheSnapshot(t *testing.T) {
-	for _, failure := range []error{nil, errInjected} {
+	for _, tt := range []struct {
+		lost    string
+		failure error
+	}{{"/znodes.", nil}, {"/znodes.", errInjected}, {"/complete.", nil}} {
 		s := newSite(t)
 		other := s.clone()
 		s.upload("a")
-		s.lose("/znodes.")
+		s.lose(tt.lost)
 		other.upload("b")
 		for _, key := range s.keys() {
-			s.refused[key] = failure
+			s.refused[key] = tt.failure
 		}
 		_, err := s.fetch("p", backup.Target{})
 		require.ErrorContains(t, err, "none")

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,8 @@ type memBucket struct {
 	mu               sync.Mutex
 	objects          map[string][]byte
 	refused          map[string]error // downloads
+	rejects          *regexp.Regexp   // keys that cannot be written or deleted
+	archived         map[string]bool
 	requests, failAt int
 	failAfterEffect  bool
 }
@@ -47,12 +50,21 @@ func (m *memBucket) do(effect func()) error {
 	return nil
 }
 
+func (m *memBucket) isRejected(key string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rejects != nil && m.rejects.MatchString(key)
+}
+
 func memVersion(data []byte) string {
 	return versionOf(int64(len(data)), fmt.Sprint(crc32.ChecksumIEEE(data)))
 }
 
 func (m *memBucket) put(_ context.Context, key string, data []byte) (string, error) {
-	return memVersion(data), m.do(func() { m.objects[key] = bytes.Clone(data) })
+	if m.isRejected(key) {
+		return "", errInjected
+	}
+	return memVersion(data), m.do(func() { m.objects[key], m.archived[key] = bytes.Clone(data), false })
 }
 
 func (m *memBucket) get(_ context.Context, key string, _ int64) (data []byte, err error) {
@@ -66,13 +78,16 @@ func (m *memBucket) list(_ context.Context, prefix, after string, f func(string,
 	return m.do(func() {
 		for key, data := range m.objects {
 			if strings.HasPrefix(key, prefix) && key > after {
-				f(key, object{version: memVersion(data)})
+				f(key, object{memVersion(data), m.archived[key]})
 			}
 		}
 	})
 }
 
 func (m *memBucket) remove(_ context.Context, keys []string) error {
+	if slices.ContainsFunc(keys, m.isRejected) {
+		return errInjected
+	}
 	return m.do(func() {
 		for _, key := range keys {
 			delete(m.objects, key)
@@ -100,7 +115,11 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	m := &memBucket{objects: map[string][]byte{}, refused: map[string]error{}}
+	m := &memBucket{
+		objects:  map[string][]byte{},
+		refused:  map[string]error{},
+		archived: map[string]bool{},
+	}
 	s := &site{m, t, t.TempDir(), &Store{bucket: m, name: "b", prefix: "p"}}
 	s.snapshot()
 	return s
@@ -124,16 +143,19 @@ func (s *site) newest() *backup.Backup {
 	return list[len(list)-1]
 }
 
-func (s *site) snapshot() {
+func (s *site) snapshot() { s.snapshotOf([]byte("tree"), nil) }
+
+func (s *site) snapshotOf(znodes, etcd []byte) {
 	previous, b := s.newest(), new(backup.Backup)
 	b.Series, b.Number, b.First = previous.Series, previous.Number+1, previous.Last
 	b.First.Time = b.First.Time.Add(time.Second)
 	b.Last, b.Path = b.First, filepath.Join(s.dir, b.Name())
-	b.Znodes.Write([]byte("tree"))
+	b.Znodes.Write(znodes)
+	b.Etcd.Write(etcd)
 	b.Log.CRC = b.Znodes.CRC
 	require.NoError(s.t, os.Mkdir(b.Path, 0o700))
-	for name, text := range map[string]string{"znodes": "tree", "etcd": "", "log": ""} {
-		require.NoError(s.t, os.WriteFile(filepath.Join(b.Path, name), []byte(text), 0o600))
+	for name, data := range map[string][]byte{"znodes": znodes, "etcd": etcd, "log": nil} {
+		require.NoError(s.t, os.WriteFile(filepath.Join(b.Path, name), data, 0o600))
 	}
 	require.NoError(s.t, b.SaveManifest())
 }
