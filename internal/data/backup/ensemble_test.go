@@ -32,6 +32,7 @@ type fakeMember struct {
 	config                           string
 	match                            Match
 	noLeader, wholeLog, majorityDown bool
+	standalone, hangs                bool
 	epoch                            proto.Epoch
 	revision                         int64
 
@@ -44,6 +45,12 @@ func (m fakeMember) position(id proto.ServerID) *Position {
 	p.Server, p.Config, p.Match = id, cmp.Or(m.config, threeMembers), cmp.Or(m.match, Same)
 	p.Serving, p.WholeLog, p.MajorityDown = !m.noLeader, m.wholeLog, m.majorityDown
 	p.Epoch, p.Revision = m.epoch, m.revision
+	if m.standalone {
+		p.Config = ""
+	}
+	if errors.Is(m.logErr, ErrNoLog) {
+		p.Match = Unknown
+	}
 	return p
 }
 
@@ -103,6 +110,10 @@ func (e fakeEnsemble) respond(req *http.Request, w *Writer) error {
 	n, _ := strconv.ParseInt(req.URL.Query().Get("zxid"), 0, 64)
 	after := proto.Zxid(n)
 	m, id := e.member(host)
+	if m.hangs {
+		<-ctx.Done()
+		return nil
+	}
 	switch path.Base(req.URL.Path) {
 	case "position":
 		if m.positionErr != nil {

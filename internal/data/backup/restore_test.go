@@ -41,8 +41,8 @@ func etcdTxn(z proto.Zxid, record []byte) []byte {
 	return txnOf(z, proto.OpEtcd, proto.AppendBuf(nil, record))
 }
 
-// receiveEtcd adds a backup at zxid 3. Its image has the key, if any, and logged follows it.
-func receiveEtcd(t *testing.T, d *Dir, key string, logged ...[]byte) error {
+// etcdStream returns a snapshot at zxid 3. Its image has the key, if any, and logged follows it.
+func etcdStream(t *testing.T, key string, logged ...[]byte) *bytes.Buffer {
 	var memory mvcc.Memory
 	store := must.Get(mvcc.Open(&memory, mvcc.Options{}))(t)
 	if key != "" {
@@ -59,7 +59,11 @@ func receiveEtcd(t *testing.T, d *Dir, key string, logged ...[]byte) error {
 		require.NoError(t, w.Logged(replica.EtcdTxn{Zxid: proto.Zxid(2 + i), Record: record}))
 	}
 	require.NoError(t, w.Position(p))
-	return d.receive(newFrameReader(&stream), noProgress)
+	return &stream
+}
+
+func receiveEtcd(t *testing.T, d *Dir, key string, logged ...[]byte) error {
+	return d.receive(newFrameReader(etcdStream(t, key, logged...)), noProgress)
 }
 
 // appendTxns appends transactions that lead to an etcd revision.
@@ -85,7 +89,8 @@ func keysOf(t *testing.T, store *mvcc.Store) (keys []string) {
 func TestEtcdKeysOfASurvivorAreRestored(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
 	require.NoError(t, receiveEtcd(t, d, "image", putRecord(t, "l1", 1), putRecord(t, "l2", 1)))
-	appendTxns(t, d.newest(), 5, etcdTxn(4, putRecord(t, "then", 1)))
+	compact := must.Get(mvcc.NewRecord(&pb.CompactionRequest{Revision: 5}).Encode())(t)
+	appendTxns(t, d.newest(), 5, etcdTxn(4, putRecord(t, "then", 1)), etcdTxn(5, compact))
 	d, want := must.Get(Open(d.Path))(t), []string{"image", "l1", "l2", "then"}
 
 	s := must.Get(d.Load(t.Context(), Target{}, noProgress))(t)
@@ -107,6 +112,8 @@ func TestEtcdKeysOfASurvivorAreRestored(t *testing.T) {
 		return err
 	}))
 	assert.Equal(t, want, keysOf(t, keys.Store()))
+	_, err := keys.Apply(&storage.Record{Header: proto.TxnHeader{Zxid: 6}})
+	assert.Error(t, err, "an invalid record")
 }
 
 func TestSurvivorWithoutItsLastWritesIsNotSaved(t *testing.T) {
@@ -117,6 +124,9 @@ func TestSurvivorWithoutItsLastWritesIsNotSaved(t *testing.T) {
 	assert.Error(t, receiveEtcd(t, d, "", putRecord(t, "nor can a full batch", batchBytes)))
 	empty := must.Get(mvcc.NewRecord(&pb.TxnRequest{}).Encode())(t)
 	assert.Error(t, receiveEtcd(t, d, "cannot be loaded", empty))
+	cut := etcdStream(t, "", empty)
+	cut.Truncate(cut.Len() - 1)
+	assert.Error(t, d.receive(newFrameReader(cut), noProgress))
 	for _, kind := range []byte{kindLogged, kindTxn, '?'} {
 		var stream bytes.Buffer
 		w := NewWriter(&stream)
@@ -142,6 +152,9 @@ func TestStateThatCannotBeRebuiltIsNotRestored(t *testing.T) {
 		"another revision":    func(b *Backup) { appendTxns(t, b, 2, sessionTxn(3)) },
 		"a key in the log":    func(b *Backup) { appendTxns(t, b, 0, put(1)) },
 		"a full batch":        func(b *Backup) { appendTxns(t, b, 0, put(batchBytes)) },
+		"the keys of another backup": func(b *Backup) {
+			require.NoError(t, os.WriteFile(b.file(etcdName), []byte("keys"), fileMode))
+		},
 		"the end of another log": func(b *Backup) {
 			appendTxns(t, b, 0, sessionTxn(3))
 			b.Log.CRC++
@@ -165,6 +178,20 @@ func TestStateThatCannotBeRebuiltIsNotRestored(t *testing.T) {
 	assert.Error(t, err, "a key in the snapshot")
 	_, err = OpenKeys(t.Context(), d.newest())
 	assert.Error(t, err, "a key in the snapshot")
+}
+
+func TestEtcdKeysNeedTemporaryStorage(t *testing.T) {
+	withoutBackend(t)
+	d := &Dir{Path: t.TempDir()}
+	for _, b := range []*Backup{nil, addBackup(t, d, 1)} {
+		require.NoError(t, must.Get(OpenKeys(t.Context(), b))(t).Close())
+	}
+	openBackend = func(string, *zap.Logger) (*backend.Backend, error) { return nil, errInjected }
+	_, err := d.Load(t.Context(), Target{}, noProgress)
+	assert.ErrorIs(t, err, errInjected)
+	_, err = OpenKeys(t.Context(), nil)
+	assert.ErrorIs(t, err, errInjected)
+	assert.ErrorIs(t, receiveEtcd(t, d, "", putRecord(t, "key", 1)), errInjected)
 }
 
 func TestReadersNoticeALostFile(t *testing.T) {
@@ -221,6 +248,7 @@ func TestOnlyIntactStatesAreRestored(t *testing.T) {
 		b := addBackup(t, d, zxids[0], zxids[1:]...)
 		require.NoError(t, os.Truncate(b.file(logName), b.Log.Size-b.Log.Size/b.Txns-1))
 	}
+	require.NoError(t, os.Remove(addBackup(t, d, 15, 16).file(logName)))
 	addBackup(t, d, 20, 21, 22).Last.Time = time.Unix(25, 0)
 	require.NoError(t, os.Remove(addBackup(t, d, 21).file(znodesName)))
 	zxid := func(z proto.Zxid) Target { return Target{Zxid: &z} }
@@ -231,13 +259,37 @@ func TestOnlyIntactStatesAreRestored(t *testing.T) {
 		seconds float64
 	}{
 		{zxid(1), 1, 1}, {zxid(3), 3, 3}, {zxid(6), 6, 6}, {zxid(7), 0, 0}, {zxid(10), 10, 10},
-		{zxid(11), 11, 11}, {zxid(12), 0, 0}, {Target{}, 22, 25},
+		{zxid(11), 11, 11}, {zxid(12), 0, 0}, {zxid(15), 15, 15}, {Target{}, 22, 25},
 		{at(3500), 3, 3.5}, {at(5500), 5, 5.5}, {at(7500), 0, 0}, {at(9000), 0, 0},
 		{at(10_500), 10, 10.5}, {at(12_500), 0, 0}, {at(23_000), 22, 23}, {at(99_000), 22, 25},
 	} {
 		z, seconds, err := stateAt(t.Context(), d, tt.target)
 		assert.Equal(t, tt.want, z, "case %d: %v", i, err)
 		assert.InDelta(t, tt.seconds, seconds, 0.01, "case %d", i)
+	}
+}
+
+func TestFindChoosesTheLastState(t *testing.T) {
+	// between returns a backup whose transactions at both ends have these hashes.
+	between := func(number int, first, last proto.Zxid, begin, end string) *Backup {
+		m := Manifest{Number: number, First: *positionAt(first), Last: *positionAt(last)}
+		m.First.Txn, m.Last.Txn = begin, end
+		return &Backup{Manifest: m}
+	}
+	for name, tt := range map[string]struct {
+		a, b *Backup
+		err  error
+	}{
+		"the state was replaced": {between(1, 1, 5, "", "x"), between(2, 5, 5, "", ""), nil},
+		"the same transaction":   {between(1, 1, 5, "", "x"), between(2, 5, 5, "x", "x"), nil},
+		"an unknown transaction": {between(1, 1, 5, "", ""), between(2, 5, 5, "x", "x"), nil},
+		"the logs overlap":       {between(1, 1, 5, "", "x"), between(2, 4, 5, "y", "x"), nil},
+		"only one has the zxid":  {between(1, 1, 5, "", "x"), between(2, 5, 6, "y", "z"), nil},
+		"a clone has more":       {between(1, 1, 5, "", "x"), between(1, 7, 9, "y", "z"), ErrTwoHistories},
+	} {
+		found, err := (&Dir{Backups: []*Backup{tt.a, tt.b}}).Find(Target{})
+		assert.ErrorIs(t, err, tt.err, name)
+		assert.True(t, err != nil || found == tt.b, name)
 	}
 }
 
@@ -301,7 +353,9 @@ func TestLogNeedsItsManifest(t *testing.T) {
 		_, err := OfLog(file)
 		assert.Error(t, err, file)
 	}
-	require.NoError(t, os.Truncate(b.file(manifestName), 9))
+	text := must.Get(os.ReadFile(b.file(manifestName)))(t)
+	text = bytes.Replace(text, []byte(`"transactions":1`), []byte(`"transactions":0`), 1)
+	require.NoError(t, os.WriteFile(b.file(manifestName), text, fileMode))
 	_, err := Open(b.Path)
 	assert.ErrorIs(t, err, ErrCorrupt)
 }

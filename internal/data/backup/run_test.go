@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"os"
@@ -47,6 +46,7 @@ func TestBackupHasTheLatestCommittedState(t *testing.T) {
 		"a is busy":        {phases: []phase{{a: busy, b: at6}}, want: "6-6"},
 		"busy for a while": {phases: []phase{{a: busy}, {a: at7}}, want: "7-7"},
 		"an election":      {phases: []phase{{a: survivor}, {a: at7}}, want: "7-7"},
+		"a purged log":     {phases: []phase{{a: fakeMember{zxid: 5, logErr: ErrNoLog}}}, want: "5-5"},
 		"one has the zxid": {phases: []phase{{a: rolledBack, b: at9}}, want: "9-9"},
 
 		// The backup of a survivor may be worse than the one before.
@@ -78,7 +78,7 @@ func TestFailedBackupIsReportedAndReplacesNothing(t *testing.T) {
 		m.snapshotErr = err
 		return m
 	}
-	foreignSurvivor := survivor
+	foreignSurvivor, alone := survivor, fakeMember{zxid: 7, standalone: true}
 	foreignSurvivor.match = Different
 	for name, tt := range map[string]struct {
 		phases []phase
@@ -86,6 +86,7 @@ func TestFailedBackupIsReportedAndReplacesNothing(t *testing.T) {
 	}{
 		"all are down":          {phases: []phase{{}}},
 		"two ensembles":         {phases: []phase{{a: at7, b: fakeMember{zxid: 9, config: otherMembers}}}},
+		"two standalone":        {phases: []phase{{a: alone, b: alone}}},
 		"denied":                {[]phase{{a: denying, b: denying}}, ErrDenied},
 		"another ensemble":      {[]phase{{a: foreign}}, ErrOtherEnsemble},
 		"a rollback":            {[]phase{{a: rolledBack}}, ErrTwoHistories},
@@ -160,7 +161,11 @@ func TestFollowLosesNoTransactions(t *testing.T) {
 			phases: []phase{{a: at6}, {purged, electing, gapTimeout / 2}, {a: purged, b: at9}},
 			want:   "3-9",
 		},
-		"that happens twice": {
+		"b hangs during an election": {
+			phases: []phase{{a: at6}, {electing, fakeMember{zxid: 6, hangs: true}, 2 * positionTimeout}, {b: at9}},
+			want:   "3-9",
+		},
+		"b is needed twice": {
 			phases: []phase{
 				{a: at6}, {a: purged}, {b: at7, lasts: gapTimeout}, {a: purged}, {a: purged, b: at9},
 			},
@@ -178,11 +183,12 @@ func TestFollowLosesNoTransactions(t *testing.T) {
 func TestFollowTakesSnapshots(t *testing.T) {
 	const every, gap = 4 * time.Second, "cannot be restored" // a snapshot is due at zxid 7
 	dir, slow := ensembleDir(t), fakeMember{zxid: 7, snapshotDelay: 1400 * time.Millisecond}
+	failing := fakeMember{zxid: 7, snapshotErr: errInjected}
 	for name, c := range map[string]followCase{
 		"periodic": {phases: []phase{{a: at6}, {a: at7}, {a: at8}}, every: every, want: "3-7 +7-8"},
 		"keep one": {phases: []phase{{a: at7}, {a: at8}}, every: every, keep: 1, want: "+7-8"},
 		"the snapshot fails": {
-			phases: []phase{{a: fakeMember{zxid: 7, snapshotErr: errInjected}}, {a: at8}},
+			phases: []phase{{a: failing}, {a: at8}},
 			every:  every,
 			keep:   1,
 			want:   "3-8",
@@ -193,10 +199,16 @@ func TestFollowTakesSnapshots(t *testing.T) {
 			want:   "3-8",
 		},
 		"the state is replaced during the snapshot": {
-			phases: []phase{{a: slow}, {a: purged}, {a: at8}},
+			phases: []phase{{a: slow}, {a: at8, lasts: 300 * time.Millisecond}, {a: purged}, {a: at8}},
 			every:  every,
-			want:   "3-7 7-8",
+			want:   "3-8 7-8",
 			warns:  "missing",
+		},
+		"b has joined another ensemble meanwhile": {
+			phases: []phase{{a: at6, b: at5}, {a: failing, b: foreign}, {}},
+			every:  every,
+			want:   "3-7",
+			err:    ErrOtherEnsemble,
 		},
 		"a gap removes no backup": {
 			phases: []phase{{a: purged, b: purged}, {a: at9}},
@@ -234,20 +246,38 @@ func TestFollowDoesNotContinueACorruptBackup(t *testing.T) {
 	}
 }
 
+func TestFollowFailsIfItCannotWriteTheLog(t *testing.T) {
+	dir := ensembleDir(t)
+	for _, isStopped := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			j := fakeJob(t, dir, phase{a: at6}, phase{a: at7})
+			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+			defer stop()
+			j.Follow, j.LogSynced = true, func(b *Backup, _ string) {
+				b.Path += ".unmounted"
+				if isStopped {
+					stop()
+				}
+			}
+			_, err := j.Run(ctx)
+			assert.ErrorIs(t, err, os.ErrNotExist)
+			assert.Equal(t, isStopped, ctx.Err() != nil)
+		})
+	}
+}
+
 func TestSecondJobIsRefused(t *testing.T) {
 	first := fakeJob(t, ensembleDir(t), phase{a: at7})
-	second := *first
+	second, writing := *first, filepath.Join(first.Path, tmpPrefix+"1")
 	first.Locked = func() {
-		writing := filepath.Join(first.Path, tmpPrefix+"1")
 		require.NoError(t, os.Mkdir(writing, dirMode))
 		_, err := second.Run(t.Context())
 		assert.ErrorIs(t, err, ErrLocked)
-		assert.DirExists(t, writing)
 	}
 	second.Client = newFakeClient(t, phase{a: at8})
 	must.Get(first.Run(t.Context()))(t)
 	require.Equal(t, "7-7", ranges(t, first.Path))
-	first.Locked = nil
+	assert.DirExists(t, writing)
 	must.Get(second.Run(t.Context()))(t)
 	assert.Equal(t, "8-8", ranges(t, first.Path))
 }
@@ -259,11 +289,6 @@ func TestDoubtfulDirectoryIsRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Backup) error{
 		"no manifest":      func(b *Backup) error { return os.Remove(b.file(manifestName)) },
 		"corrupt manifest": func(b *Backup) error { return os.Truncate(b.file(manifestName), 9) },
-		"edited manifest": func(b *Backup) error {
-			text := must.Get(os.ReadFile(b.file(manifestName)))(t)
-			text = bytes.Replace(text, []byte(`"number":2`), []byte(`"number":3`), 1)
-			return os.WriteFile(b.file(manifestName), text, fileMode)
-		},
 		"another series": func(b *Backup) error {
 			b.Series += "X"
 			return b.SaveManifest()

@@ -74,6 +74,16 @@ func (s *site) play(script string) {
 	}
 }
 
+// refuse lets only those downloads fail whose keys contain part.
+func (s *site) refuse(part string) {
+	clear(s.refused)
+	for _, key := range s.keys() {
+		if strings.Contains(key, part) {
+			s.refused[key] = errInjected
+		}
+	}
+}
+
 func strict(s *Series) { s.Strict = true }
 
 func TestOneBadObjectNeverRestoresAnOlderState(t *testing.T) {
@@ -98,7 +108,7 @@ func TestOneBadObjectNeverRestoresAnOlderState(t *testing.T) {
 		for fault, inject := range map[string]func(){
 			"lost":    func() { delete(s.objects, key) },
 			"corrupt": func() { s.objects[key] = good[key][1:] },
-			"failing": func() { s.refused[key] = errInjected },
+			"failing": func() { s.refuse(key) },
 		} {
 			s.objects, s.refused = maps.Clone(good), map[string]error{}
 			inject()
@@ -122,7 +132,7 @@ func TestVerificationNeedsEveryObject(t *testing.T) {
 	s.play("a.b.")
 	assert.Empty(t, must.Get(s.restore(backup.Target{}, strict))(t).warnings)
 	for _, key := range s.keys() {
-		s.refused = map[string]error{key: errInjected}
+		s.refuse(key)
 		_, err := s.restore(backup.Target{}, strict)
 		assert.Error(t, err, key)
 	}
@@ -146,8 +156,10 @@ func TestLogsAreJoinedOnlyWithoutAGap(t *testing.T) {
 		u := s.uploader()
 		u.Uploaded = func(_ *backup.Backup, url string) { t.Errorf("%s is reported as done", url) }
 		require.ErrorIs(t, u.Flush(t.Context()), errInjected, tt.script)
-		r := must.Get(s.restore(backup.Target{}))(t)
+		var listed *backup.Backup
+		r := must.Get(s.restore(backup.Target{}, func(s *Series) { listed = s.Dir.Backups[0] }))(t)
 		assert.Equal(t, tt.want, r.words, "%+v", tt)
+		assert.Equal(t, r.Last, listed.Last, "%+v", tt)
 		assert.Contains(t, r.warnings, "incomplete", "%+v", tt)
 		assert.WithinDuration(t, r.Last.Time, u.Newest(), 0, "the metric of %+v", tt)
 	}
@@ -158,7 +170,7 @@ func TestUnreadableManifestHidesNoGap(t *testing.T) {
 	s.play("a.b+c")
 	s.rejects = regexp.MustCompile("/complete|000001-")
 	require.ErrorIs(t, s.uploader().Flush(t.Context()), errInjected)
-	s.refused[s.keys()[2]] = errInjected // the empty piece after the first transaction
+	s.refuse(s.keys()[2]) // the empty piece after the first transaction
 	r := must.Get(s.restore(backup.Target{}))(t)
 	assert.Equal(t, "a", r.words)
 	assert.Contains(t, r.warnings, "does not continue")
@@ -210,22 +222,17 @@ func TestBackupsWithOneNumberAreRefused(t *testing.T) {
 	s := newSite(t)
 	s.play("a.")
 	clone := s.clone()
-	clone.play("xx+y")
+	clone.play("A+y")
 	u := clone.uploader()
 	local := must.Get(u.scan(t.Context()))(t)
-	s.play("+b.")
+	s.play("b+c.")
 	require.NoError(t, u.sendSnapshot(t.Context(), local[1]))
 	_, err := s.restore(backup.Target{})
 	require.ErrorIs(t, err, backup.ErrTwoHistories)
-	for _, b := range []*backup.Backup{s.newest(), clone.newest()} {
-		s.refused = map[string]error{}
-		for _, key := range s.keys() {
-			if strings.Contains(key, b.Name()) {
-				s.refused[key] = errInjected
-			}
-		}
+	for _, part := range append(s.keys(), s.newest().Name(), clone.newest().Name()) {
+		s.refuse(part)
 		_, err = s.restore(backup.Target{})
-		assert.Error(t, err, "%s is unreadable", b.Name())
+		assert.Error(t, err, "%s is unreadable", part)
 	}
 }
 
@@ -259,15 +266,33 @@ func TestNoStateIsRestoredInsteadOfAnother(t *testing.T) {
 	assert.ErrorIs(t, err, context.Canceled)
 	_, err = series.Fetch(t.Context(), backup.Target{}, first.Path, func(string, int64, int64) {})
 	assert.ErrorIs(t, err, os.ErrExist, "the directory of another backup")
+}
 
-	for _, key := range s.keys() {
-		if strings.Contains(key, "/000002-") {
-			s.objects[key] = nil
-		}
+func TestUnreadableBackupIsNotReplacedByAnOlderOne(t *testing.T) {
+	s := newSite(t)
+	s.play("a.")
+	first := s.newest()
+	s.play("+b.")
+	second := s.newest()
+	s.play("+c.")
+	s.lose(s.newest().Name() + "/complete")
+	s.refuse(second.Name())
+	for _, at := range []*time.Time{nil, &second.First.Time, &second.Last.Time} {
+		_, err := s.restore(backup.Target{Time: at})
+		assert.ErrorIs(t, err, errInjected, "at %v", at)
 	}
-	_, err = s.restore(backup.Target{})
-	assert.Error(t, err, "the newest backup is unreadable")
 	assert.Equal(t, "a", must.Get(s.restore(backup.Target{Time: &first.Last.Time}))(t).words)
+}
+
+func TestLogsOfTwoHistoriesAreNotJoined(t *testing.T) {
+	s := newSite(t)
+	s.play("a")
+	s.edit(func(b *backup.Backup) { b.Last.Txn = "one" })
+	s.play("+b")
+	s.edit(func(b *backup.Backup) { b.First.Txn = "another" })
+	s.play(".")
+	through := func(s *Series) { s.Through = new(proto.Zxid(2)) }
+	assert.Equal(t, "a", must.Get(s.restore(backup.Target{Zxid: new(proto.Zxid(0))}, through))(t).words)
 }
 
 func TestOnlyTheRightObjectIsDecoded(t *testing.T) {

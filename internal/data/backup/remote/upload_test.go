@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"filippo.io/age"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -68,16 +69,8 @@ func TestFollowCatchesUpAfterAnOutage(t *testing.T) {
 		go u.Follow(t.Context(), time.Second)
 		advance(1)
 		assert.NotEmpty(t, warnings, "the outage")
-		first := s.newest()
 		s.play("a|b")
 		advance(1)
-		for len(warnings) > 0 {
-			<-warnings
-		}
-		require.NoError(t, os.RemoveAll(first.Path))
-		advance(1)
-		require.NotEmpty(t, warnings)
-		assert.ErrorContains(t, <-warnings, first.Name(), "a backup that was never uploaded")
 		reject(nil)
 		advance(2)
 		s.requireRestorable(u)
@@ -123,6 +116,46 @@ func TestAnotherHistoryIsNotAdopted(t *testing.T) {
 			assert.NotEqual(t, s.newest().Series, series, "%+v, request %d", tt, n)
 			assert.Subset(t, s.objects, before)
 		}
+	}
+}
+
+func TestAdoptionNeedsNoPrivateKey(t *testing.T) {
+	key, err := age.GenerateX25519Identity() //nolint:staticcheck // most users have such a key
+	require.NoError(t, err)
+	s := newSite(t)
+	s.store.recipients = []age.Recipient{key.Recipient()}
+	first := s.newest()
+	s.play("a|b")
+	behind := s.clone()
+	s.play("c|.")
+	require.NoError(t, os.RemoveAll(filepath.Join(s.dir, ".uploads")))
+	require.NoError(t, os.RemoveAll(first.Path))
+	u := s.upload("d")
+	s.lose("/000003-")
+	assert.Contains(t, u.series, first.Series)
+	u = behind.uploader()
+	require.NoError(t, u.Flush(t.Context()))
+	assert.NotContains(t, u.series, first.Series, "the store has a longer log")
+}
+
+func TestRemovalBeforeTheUploadIsReported(t *testing.T) {
+	for rejects, want := range map[string]bool{"/complete": true, "/log": true, "nothing": false} {
+		s := newSite(t)
+		s.play("a")
+		u, first, uploaded, warned := s.uploader(), s.newest(), false, false
+		u.Warn = func(error) { warned = true }
+		u.Uploaded = func(*backup.Backup, string) { uploaded = true }
+		s.rejects = regexp.MustCompile(rejects)
+		assert.Equal(t, want, u.Flush(t.Context()) != nil, rejects)
+		assert.Equal(t, rejects != "/complete", uploaded, rejects)
+		s.snapshot()
+		s.rejects = nil
+		require.NoError(t, os.RemoveAll(first.Path))
+		require.NoError(t, u.Flush(t.Context()))
+		assert.Equal(t, want, warned, rejects)
+
+		s.failAt = s.requests + 1
+		assert.ErrorIs(t, u.Flush(t.Context()), errInjected, "the store may have lost objects")
 	}
 }
 
