@@ -31,7 +31,8 @@ func snapshotStream(t *testing.T, z proto.Zxid) []byte {
 }
 
 func txnOf(z proto.Zxid, op proto.OpCode, body []byte) []byte {
-	hdr := proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Time: proto.Millis(z * 1000), Type: op}
+	millis := proto.Millis(z * 1000)
+	hdr := proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Time: millis, Type: op}
 	return append(hdr.Append(nil), body...)
 }
 

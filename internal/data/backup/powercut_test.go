@@ -124,6 +124,20 @@ func TestPowerCutInFollow(t *testing.T) {
 	powercut.Sweep(t, powercut.Command{Dir: job.Path, Run: run, Check: check})
 }
 
+func TestFailedWriteOfTheLogIsReported(t *testing.T) {
+	d, stream := &Dir{Path: t.TempDir()}, logStream(t, 2, 2)
+	b := addBackup(t, d, 1)
+	powercut.Sweep(t, powercut.Command{
+		Dir: d.Path,
+		Run: func(func(string)) error { return appendLog(new(*b), stream) },
+		Check: func(s powercut.State) {
+			if got := restorable(t, d.Path); s.Done {
+				require.Equal(t, []proto.Zxid{2}, got)
+			}
+		},
+	})
+}
+
 // If all of a snapshot waited for one fsync, that would delay a server on the same disk.
 func TestSnapshotIsSyncedInParts(t *testing.T) {
 	dir, data := t.TempDir(), make([]byte, 2*syncBytes)

@@ -147,15 +147,15 @@ func TestStateThatCannotBeRebuiltIsNotRestored(t *testing.T) {
 	}
 	put := func(size int) []byte { return etcdTxn(3, putRecord(t, "cannot be stored", size)) }
 	for name, spoil := range map[string]func(*Backup){
-		"invalid transaction": func(b *Backup) { appendTxns(t, b, 0, txnOf(3, proto.OpCreate, nil)) },
-		"invalid etcd record": func(b *Backup) { appendTxns(t, b, 0, etcdTxn(3, []byte("x"))) },
-		"another revision":    func(b *Backup) { appendTxns(t, b, 2, sessionTxn(3)) },
-		"a key in the log":    func(b *Backup) { appendTxns(t, b, 0, put(1)) },
-		"a full batch":        func(b *Backup) { appendTxns(t, b, 0, put(batchBytes)) },
-		"the keys of another backup": func(b *Backup) {
+		"invalid create":   func(b *Backup) { appendTxns(t, b, 0, txnOf(3, proto.OpCreate, nil)) },
+		"invalid record":   func(b *Backup) { appendTxns(t, b, 0, etcdTxn(3, []byte("x"))) },
+		"another revision": func(b *Backup) { appendTxns(t, b, 2, sessionTxn(3)) },
+		"a key in the log": func(b *Backup) { appendTxns(t, b, 0, put(1)) },
+		"a full batch":     func(b *Backup) { appendTxns(t, b, 0, put(batchBytes)) },
+		"foreign keys": func(b *Backup) {
 			require.NoError(t, os.WriteFile(b.file(etcdName), []byte("keys"), fileMode))
 		},
-		"the end of another log": func(b *Backup) {
+		"another log": func(b *Backup) {
 			appendTxns(t, b, 0, sessionTxn(3))
 			b.Log.CRC++
 		},
@@ -285,7 +285,9 @@ func TestFindChoosesTheLastState(t *testing.T) {
 		"an unknown transaction": {between(1, 1, 5, "", ""), between(2, 5, 5, "x", "x"), nil},
 		"the logs overlap":       {between(1, 1, 5, "", "x"), between(2, 4, 5, "y", "x"), nil},
 		"only one has the zxid":  {between(1, 1, 5, "", "x"), between(2, 5, 6, "y", "z"), nil},
-		"a clone has more":       {between(1, 1, 5, "", "x"), between(1, 7, 9, "y", "z"), ErrTwoHistories},
+		"a clone has more": {
+			between(1, 1, 5, "", "x"), between(1, 7, 9, "y", "z"), ErrTwoHistories,
+		},
 	} {
 		found, err := (&Dir{Backups: []*Backup{tt.a, tt.b}}).Find(Target{})
 		assert.ErrorIs(t, err, tt.err, name)
@@ -301,7 +303,8 @@ func TestInterruptedReadIsNoSuccess(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		reads := 0
 		s, err := d.Load(ctx, Target{Time: new(time.Unix(9, 0))}, func(string, int64, int64) {
-			if reads++; reads == n {
+			reads++
+			if reads == n {
 				cancel()
 			}
 		})
@@ -324,7 +327,8 @@ func TestExtendJoinsOverlappingLogs(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
 	b := addBackup(t, d, 1, 2, 3)
 	before := b.Manifest
-	shorter, longer, broken := addBackup(t, d, 1, 2), addBackup(t, d, 2, 3, 4), addBackup(t, d, 4, 5, 6)
+	shorter, longer := addBackup(t, d, 1, 2), addBackup(t, d, 2, 3, 4)
+	broken := addBackup(t, d, 4, 5, 6)
 	require.NoError(t, os.Truncate(broken.file(logName), broken.Log.Size-1))
 	require.NoError(t, b.Extend(t.Context(), shorter))
 	assert.Equal(t, before, b.Manifest)
@@ -378,7 +382,9 @@ func TestSeenCoversTheBackupsAndTheServers(t *testing.T) {
 		assert.Error(t, err, "%+v", p)
 	}
 	for seen, isValid := range map[Seen]bool{
-		{4, 40}: true, {3, 40}: false, {4, 39}: false,
+		{4, 40}: true,
+		{3, 40}: false,
+		{4, 39}: false,
 		{newensemble.MaxEpoch, newensemble.MaxRevision}: true,
 		{newensemble.MaxEpoch + 1, 40}:                  false,
 		{4, newensemble.MaxRevision + 1}:                false,

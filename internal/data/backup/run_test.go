@@ -16,8 +16,6 @@ import (
 	"zebu/internal/dev/must"
 )
 
-const otherMembers = "server.1=x:1:2\nserver.2=y:1:2\n"
-
 var (
 	at4, at5, at6 = fakeMember{zxid: 4}, fakeMember{zxid: 5}, fakeMember{zxid: 6}
 	at7, at8, at9 = fakeMember{zxid: 7}, fakeMember{zxid: 8}, fakeMember{zxid: 9}
@@ -30,6 +28,10 @@ var (
 	foreign    = fakeMember{zxid: 9, match: Different}
 	rolledBack = fakeMember{zxid: 9, match: Skipped}
 	purged     = fakeMember{zxid: 8, logErr: ErrNoLog}
+	idlePurged = fakeMember{zxid: 5, logErr: ErrNoLog}
+	stranger   = fakeMember{zxid: 9, config: "server.1=x:1:2\nserver.2=y:1:2\n"}
+	stalling   = fakeMember{zxid: 7, snapshotDelay: time.Hour}
+	hanging    = fakeMember{zxid: 6, hangs: true}
 )
 
 func TestBackupHasTheLatestCommittedState(t *testing.T) {
@@ -46,7 +48,7 @@ func TestBackupHasTheLatestCommittedState(t *testing.T) {
 		"a is busy":        {phases: []phase{{a: busy, b: at6}}, want: "6-6"},
 		"busy for a while": {phases: []phase{{a: busy}, {a: at7}}, want: "7-7"},
 		"an election":      {phases: []phase{{a: survivor}, {a: at7}}, want: "7-7"},
-		"a purged log":     {phases: []phase{{a: fakeMember{zxid: 5, logErr: ErrNoLog}}}, want: "5-5"},
+		"a purged log":     {phases: []phase{{a: idlePurged}}, want: "5-5"},
 		"one has the zxid": {phases: []phase{{a: rolledBack, b: at9}}, want: "9-9"},
 
 		// The backup of a survivor may be worse than the one before.
@@ -85,7 +87,7 @@ func TestFailedBackupIsReportedAndReplacesNothing(t *testing.T) {
 		want   error // nil for any
 	}{
 		"all are down":          {phases: []phase{{}}},
-		"two ensembles":         {phases: []phase{{a: at7, b: fakeMember{zxid: 9, config: otherMembers}}}},
+		"two ensembles":         {phases: []phase{{a: at7, b: stranger}}},
 		"two standalone":        {phases: []phase{{a: alone, b: alone}}},
 		"denied":                {[]phase{{a: denying, b: denying}}, ErrDenied},
 		"another ensemble":      {[]phase{{a: foreign}}, ErrOtherEnsemble},
@@ -97,7 +99,7 @@ func TestFailedBackupIsReportedAndReplacesNothing(t *testing.T) {
 		"snapshot: fails":       {phases: []phase{{a: failing(at7, errInjected), b: at4}}},
 		"snapshot: always busy": {[]phase{{a: failing(at7, ErrBusy)}}, ErrBusy},
 		"snapshot: of survivor": {phases: []phase{{a: failing(survivor, errInjected)}}},
-		"snapshot: stalls":      {[]phase{{a: fakeMember{zxid: 7, snapshotDelay: time.Hour}}}, errSilent},
+		"snapshot: stalls":      {[]phase{{a: stalling}}, errSilent},
 	} {
 		for _, timeout := range []time.Duration{time.Minute, 100 * time.Millisecond} {
 			synctest.Test(t, func(t *testing.T) {
@@ -106,7 +108,8 @@ func TestFailedBackupIsReportedAndReplacesNothing(t *testing.T) {
 				j := fakeJob(t, dir, tt.phases...)
 				j.Saved = func(*Backup) { t.Errorf("%s: reported as saved", name) }
 				_, _, err := j.Plan(ctx)
-				assert.Equal(t, strings.HasPrefix(name, "snapshot:"), err == nil, "%s: dry run", name)
+				passesDryRun := strings.HasPrefix(name, "snapshot:")
+				assert.Equal(t, passesDryRun, err == nil, "%s: the dry run", name)
 				_, err = j.Run(ctx)
 				require.Error(t, err, name)
 				if tt.want != nil && timeout == time.Minute {
@@ -139,6 +142,11 @@ func (c followCase) run(t *testing.T, dir string) {
 		j, warnings := fakeJob(t, dir, c.phases...), ""
 		j.Follow, j.SnapshotEvery, j.Keep = true, c.every, c.keep
 		j.Warn = func(err error) { warnings += err.Error() + "\n" }
+		number := 1
+		j.Saved = func(b *Backup) {
+			number++
+			assert.Equal(t, number, b.Number, "reported as saved")
+		}
 		_, err := j.Run(ctx)
 		assert.ErrorIs(t, err, c.err)
 		assert.Equal(t, c.want, ranges(t, j.Path), warnings)
@@ -150,9 +158,13 @@ func TestFollowLosesNoTransactions(t *testing.T) {
 	dir, lacksLog := ensembleDir(t), fakeMember{zxid: 7, logErr: errInjected}
 	for name, c := range map[string]followCase{
 		"up to the stop": {phases: []phase{{a: at6}, {a: at7}}, want: "3-7"},
-		"an outage":      {phases: []phase{{a: at6}, {}, {b: at7}, {}}, want: "3-7", warns: "missing"},
-		"a denies":       {phases: []phase{{a: at6}, {}, {a: denying}, {b: at7}, {}}, want: "3-7"},
-		"a has purged":   {phases: []phase{{a: purged, b: at7}, {}}, want: "3-7"},
+		"an outage": {
+			phases: []phase{{a: at6}, {}, {b: at7}, {}},
+			want:   "3-7",
+			warns:  "missing",
+		},
+		"a denies":     {phases: []phase{{a: at6}, {}, {a: denying}, {b: at7}, {}}, want: "3-7"},
+		"a has purged": {phases: []phase{{a: purged, b: at7}, {}}, want: "3-7"},
 		"b has the log, but fails for a while": {
 			phases: []phase{{a: at6}, {purged, lacksLog, gapTimeout * 3 / 2}, {a: purged, b: at9}},
 			want:   "3-9",
@@ -162,19 +174,35 @@ func TestFollowLosesNoTransactions(t *testing.T) {
 			want:   "3-9",
 		},
 		"b hangs during an election": {
-			phases: []phase{{a: at6}, {electing, fakeMember{zxid: 6, hangs: true}, 2 * positionTimeout}, {b: at9}},
+			phases: []phase{{a: at6}, {electing, hanging, 2 * positionTimeout}, {b: at9}},
 			want:   "3-9",
 		},
 		"b is needed twice": {
 			phases: []phase{
-				{a: at6}, {a: purged}, {b: at7, lasts: gapTimeout}, {a: purged}, {a: purged, b: at9},
+				{a: at6}, {a: purged}, {b: at7, lasts: gapTimeout}, {a: purged}, {b: at9},
 			},
 			want: "3-9",
 		},
-		"all deny":         {phases: []phase{{a: at6}, {a: denying, b: denying}, {}}, err: ErrDenied, want: "3-6"},
-		"another ensemble": {phases: []phase{{a: at6}, {a: foreign}, {}}, err: ErrOtherEnsemble, want: "3-6"},
-		"a rollback":       {phases: []phase{{a: at6}, {a: rolledBack}, {}}, err: ErrTwoHistories, want: "3-6"},
-		"never started":    {phases: []phase{{a: electing}, {a: at9}}, err: errNoLeader, want: "3-5"},
+		"all deny": {
+			phases: []phase{{a: at6}, {a: denying, b: denying}, {}},
+			err:    ErrDenied,
+			want:   "3-6",
+		},
+		"another ensemble": {
+			phases: []phase{{a: at6}, {a: foreign}, {}},
+			err:    ErrOtherEnsemble,
+			want:   "3-6",
+		},
+		"a rollback": {
+			phases: []phase{{a: at6}, {a: rolledBack}, {}},
+			err:    ErrTwoHistories,
+			want:   "3-6",
+		},
+		"never started": {
+			phases: []phase{{a: electing}, {a: at9}},
+			err:    errNoLeader,
+			want:   "3-5",
+		},
 	} {
 		t.Run(name, func(t *testing.T) { c.run(t, dir) })
 	}
@@ -185,7 +213,11 @@ func TestFollowTakesSnapshots(t *testing.T) {
 	dir, slow := ensembleDir(t), fakeMember{zxid: 7, snapshotDelay: 1400 * time.Millisecond}
 	failing := fakeMember{zxid: 7, snapshotErr: errInjected}
 	for name, c := range map[string]followCase{
-		"periodic": {phases: []phase{{a: at6}, {a: at7}, {a: at8}}, every: every, want: "3-7 +7-8"},
+		"periodic": {
+			phases: []phase{{a: at6}, {a: at7}, {a: at8}},
+			every:  every,
+			want:   "3-7 +7-8",
+		},
 		"keep one": {phases: []phase{{a: at7}, {a: at8}}, every: every, keep: 1, want: "+7-8"},
 		"the snapshot fails": {
 			phases: []phase{{a: failing}, {a: at8}},
@@ -199,7 +231,7 @@ func TestFollowTakesSnapshots(t *testing.T) {
 			want:   "3-8",
 		},
 		"the state is replaced during the snapshot": {
-			phases: []phase{{a: slow}, {a: at8, lasts: 300 * time.Millisecond}, {a: purged}, {a: at8}},
+			phases: []phase{{a: slow}, {a: at8, lasts: time.Second / 3}, {a: purged}, {a: at8}},
 			every:  every,
 			want:   "3-8 7-8",
 			warns:  "missing",
@@ -280,6 +312,7 @@ func TestSecondJobIsRefused(t *testing.T) {
 	assert.DirExists(t, writing)
 	must.Get(second.Run(t.Context()))(t)
 	assert.Equal(t, "8-8", ranges(t, first.Path))
+	assert.NoDirExists(t, writing, "it was left by an interrupted job")
 }
 
 // A restore or a job that skipped a backup would use an old state, or reuse a number.

@@ -70,12 +70,17 @@ func TestListingHasVersionsAndStorageClasses(t *testing.T) {
 		if r.Method == http.MethodGet {
 			const item = "<Contents><Key>%s</Key><StorageClass>%[1]s</StorageClass>" +
 				"<Size>4</Size><ETag>ab</ETag></Contents>"
-			fmt.Fprintf(w, "<ListBucketResult>%s%s%s</ListBucketResult>", fmt.Sprintf(item, "STANDARD"),
-				fmt.Sprintf(item, "GLACIER"), fmt.Sprintf(item, "DEEP_ARCHIVE"))
+			fmt.Fprint(w, "<ListBucketResult>", fmt.Sprintf(item, "STANDARD"),
+				fmt.Sprintf(item, "GLACIER"), fmt.Sprintf(item, "DEEP_ARCHIVE"),
+				"</ListBucketResult>")
 		}
 	})
 	v, got := must.Get(b.put(t.Context(), "key", []byte("data")))(t), map[string]object{}
 	require.NoError(t, b.list(t.Context(), "", "", func(key string, o object) { got[key] = o }))
-	want := map[string]object{"STANDARD": {v, false}, "GLACIER": {v, true}, "DEEP_ARCHIVE": {v, true}}
+	want := map[string]object{
+		"STANDARD":     {v, false},
+		"GLACIER":      {v, true},
+		"DEEP_ARCHIVE": {v, true},
+	}
 	assert.Equal(t, want, got)
 }

@@ -94,14 +94,15 @@ func TestOneBadObjectNeverRestoresAnOlderState(t *testing.T) {
 	middle := s.newest().Last
 	s.play("d.+e.")
 	s.lose(s.newest().Name() + "/complete")
+	const dataOfSecond = `000002-.*/(znodes|complete|log\.0+(0|42)-0+(42|84))`
 	targets := []struct {
 		backup.Target
 		zxid  proto.Zxid
-		needs string
+		needs string // the objects without which the restore may fail
 	}{
-		{backup.Target{}, 5, `000002-.*/(znodes|complete|log\.0+(0|42)-0+(42|84))|000003-.*/log`},
+		{backup.Target{}, 5, dataOfSecond + `|000003-.*/log`},
 		{backup.Target{Zxid: &early.Zxid}, 1, `000001-.*/(znodes|complete|log\.0+-)`},
-		{backup.Target{Time: &middle.Time}, 3, `000002-.*/(znodes|complete|log\.0+(0|42)-0+(42|84))`},
+		{backup.Target{Time: &middle.Time}, 3, dataOfSecond},
 	}
 	good := maps.Clone(s.objects)
 	for _, key := range s.keys() {
@@ -176,7 +177,7 @@ func TestUnreadableManifestHidesNoGap(t *testing.T) {
 	assert.Contains(t, r.warnings, "does not continue")
 }
 
-func TestShorterLogOfAnIncompleteBackupLosesNothing(t *testing.T) {
+func TestOverlappingLogsLeadToTheLaterEnd(t *testing.T) {
 	s := newSite(t)
 	s.play("a")
 	behind := s.newest().Last
@@ -187,6 +188,9 @@ func TestShorterLogOfAnIncompleteBackupLosesNothing(t *testing.T) {
 	for _, target := range []backup.Target{{}, {Zxid: new(proto.Zxid(3))}} {
 		assert.Equal(t, "abc", must.Get(s.restore(target))(t).words)
 	}
+	s.play("cd.")
+	s.refuse(fmt.Sprintf("%s/log.%012d-", s.newest().Name(), s.newest().Log.Size)) // its end
+	assert.EqualValues(t, 4, must.Get(s.restore(backup.Target{}))(t).Last.Zxid)
 }
 
 func TestRestoreWarnsIfTheEnsembleMayHaveLostItsData(t *testing.T) {
@@ -262,7 +266,8 @@ func TestNoStateIsRestoredInsteadOfAnother(t *testing.T) {
 	series := must.Get(s.store.Series(t.Context(), backup.Target{}, func(error) {}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err = series.Fetch(ctx, backup.Target{}, t.TempDir(), func(string, int64, int64) { cancel() })
+	interrupt := func(string, int64, int64) { cancel() }
+	_, err = series.Fetch(ctx, backup.Target{}, t.TempDir(), interrupt)
 	assert.ErrorIs(t, err, context.Canceled)
 	_, err = series.Fetch(t.Context(), backup.Target{}, first.Path, func(string, int64, int64) {})
 	assert.ErrorIs(t, err, os.ErrExist, "the directory of another backup")
@@ -275,8 +280,10 @@ func TestUnreadableBackupIsNotReplacedByAnOlderOne(t *testing.T) {
 	s.play("+b.")
 	second := s.newest()
 	s.play("+c.")
-	s.lose(s.newest().Name() + "/complete")
 	s.refuse(second.Name())
+	_, err := s.restore(backup.Target{Time: new(s.newest().First.Time.Add(-time.Millisecond))})
+	assert.ErrorIs(t, err, errInjected, "just before the next snapshot")
+	s.lose(s.newest().Name() + "/complete")
 	for _, at := range []*time.Time{nil, &second.First.Time, &second.Last.Time} {
 		_, err := s.restore(backup.Target{Time: at})
 		assert.ErrorIs(t, err, errInjected, "at %v", at)
@@ -292,7 +299,8 @@ func TestLogsOfTwoHistoriesAreNotJoined(t *testing.T) {
 	s.edit(func(b *backup.Backup) { b.First.Txn = "another" })
 	s.play(".")
 	through := func(s *Series) { s.Through = new(proto.Zxid(2)) }
-	assert.Equal(t, "a", must.Get(s.restore(backup.Target{Zxid: new(proto.Zxid(0))}, through))(t).words)
+	r := must.Get(s.restore(backup.Target{Zxid: new(proto.Zxid(0))}, through))(t)
+	assert.Equal(t, "a", r.words)
 }
 
 func TestOnlyTheRightObjectIsDecoded(t *testing.T) {

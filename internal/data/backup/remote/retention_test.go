@@ -67,6 +67,18 @@ func TestRetentionKeepsWhatMayBeNeeded(t *testing.T) {
 	}
 }
 
+func TestBackupThatHasLostAnObjectReplacesNoOther(t *testing.T) {
+	s := newSite(t)
+	s.play("a")
+	first := s.newest()
+	s.play("|b.")
+	require.NoError(t, os.RemoveAll(first.Path))
+	s.lose(s.newest().Name() + "/znodes")
+	s.rejects = regexp.MustCompile("000002-.*/znodes")
+	require.ErrorIs(t, s.uploader().Flush(t.Context()), errInjected)
+	assert.Equal(t, "a", must.Get(s.restore(backup.Target{Time: new(first.Last.Time)}))(t).words)
+}
+
 func TestRetentionDeletesNothingOfOthers(t *testing.T) {
 	for _, startsSeries := range []bool{false, true} {
 		s := newSite(t)

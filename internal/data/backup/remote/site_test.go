@@ -64,7 +64,9 @@ func (m *memBucket) put(_ context.Context, key string, data []byte) (string, err
 	if m.isRejected(key) {
 		return "", errInjected
 	}
-	return memVersion(data), m.do(func() { m.objects[key], m.archived[key] = bytes.Clone(data), false })
+	return memVersion(data), m.do(func() {
+		m.objects[key], m.archived[key] = bytes.Clone(data), false
+	})
 }
 
 func (m *memBucket) get(_ context.Context, key string, _ int64) (data []byte, err error) {
