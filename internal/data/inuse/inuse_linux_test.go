@@ -1,14 +1,19 @@
 package inuse
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"zebu/internal/dev/must"
 )
 
 func TestOpenLog(t *testing.T) {
@@ -35,29 +40,103 @@ func TestOpenLog(t *testing.T) {
 	}
 }
 
-// A copy of the shell stands for Java.
+// No process shows the descriptor, as if the server ran in another container.
+func TestOpenLogOfAnInvisibleProcess(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, versionDir, "log.1")
+	require.NoError(t, os.Mkdir(filepath.Dir(path), 0o700))
+	log := must.Get(os.Create(path))(t)
+	mapped := must.Get(unix.Mmap(int(log.Fd()), 0, 1, unix.PROT_WRITE, unix.MAP_SHARED))(t)
+	defer func() { assert.NoError(t, unix.Munmap(mapped)) }()
+	require.NoError(t, log.Close())
+	reader := must.Get(os.Open(path))(t)
+	defer reader.Close()
+	_, err := unix.FcntlInt(reader.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
+	if !errors.Is(err, unix.EAGAIN) || !isLocal(int(reader.Fd())) {
+		t.Skip("needs a file system with leases")
+	}
+	assert.ErrorContains(t, Check(dir), "another process has")
+
+	if os.Geteuid() != 0 || os.Chown(path, 4711, 4711) != nil {
+		return
+	}
+	result := make(chan error)
+	go func() { result <- withoutLeaseCapability(func() error { return Check(dir) }) }()
+	assert.ErrorContains(t, <-result, "another process has", "for root in a container")
+}
+
+// withoutLeaseCapability changes the thread of its goroutine, which exits with it.
+func withoutLeaseCapability(f func() error) error {
+	runtime.LockOSThread()
+	var sets [2]unix.CapUserData
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	if err := unix.Capget(&header, &sets[0]); err != nil {
+		return err
+	}
+	sets[0].Effective &^= 1 << unix.CAP_LEASE
+	if err := unix.Capset(&header, &sets[0]); err != nil {
+		return err
+	}
+	return f()
+}
+
+// A named pipe has no leases, like a file on NFS.
+func TestOpenLogWithoutLeases(t *testing.T) {
+	used, unused := t.TempDir(), t.TempDir()
+	for _, dir := range []string{used, unused} {
+		require.NoError(t, os.Mkdir(filepath.Join(dir, versionDir), 0o700))
+		require.NoError(t, unix.Mkfifo(filepath.Join(dir, versionDir, "log.1"), 0o600))
+	}
+	defer must.Get(os.OpenFile(filepath.Join(used, versionDir, "log.1"), os.O_RDWR, 0))(t).Close()
+	assert.ErrorContains(t, Check(used), "open for writing")
+	assert.NoError(t, Check(unused), "another log has the same name")
+}
+
+// startJava runs a program with the arguments of Java in dir. A copy of the shell stands for Java.
+func startJava(t *testing.T, dir, program string, args ...string) int {
+	path := filepath.Join(t.TempDir(), program)
+	require.NoError(t, os.WriteFile(path, must.Get(os.ReadFile("/bin/sh"))(t), 0o700))
+	java := exec.Command(path, append([]string{"-c", "echo; read line"}, args...)...)
+	java.Args[0], java.Dir, java.Env = "sh", dir, []string{"JAVA_TOOL_OPTIONS=-Dfrom=environment"}
+	input, output := must.Get(java.StdinPipe())(t), must.Get(java.StdoutPipe())(t)
+	require.NoError(t, java.Start())
+	t.Cleanup(func() { _, _ = input.Close(), java.Wait() })
+	must.Get(output.Read(make([]byte, 1)))(t)
+	return java.Process.Pid
+}
+
+const (
+	memberClass     = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+	standaloneClass = "org.apache.zookeeper.server.ZooKeeperServerMain"
+)
+
 func TestZooKeeperWithoutLog(t *testing.T) {
 	dir := t.TempDir()
-	shell, err := os.ReadFile("/bin/sh")
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(dir+"/java", shell, 0o700))
-	require.NoError(t, os.WriteFile(dir+"/zoo.cfg", []byte("dataDir=data\ndataLogDir="+dir+"/logs"), 0o600))
-	java := exec.Command(dir+"/java", "-c", "echo; read line",
-		"org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg")
-	java.Args[0], java.Dir = "sh", dir
-	input, err := java.StdinPipe()
-	require.NoError(t, err)
-	output, err := java.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, java.Start())
-	defer func() { _, _ = input.Close(), java.Wait() }()
-	_, err = output.Read(make([]byte, 1))
-	require.NoError(t, err)
-
-	for name, want := range map[string]bool{"data": true, "logs": true, "other": false} {
+	settings := []byte("dataDir=data\ndataLogDir=" + dir + "/logs")
+	require.NoError(t, os.WriteFile(dir+"/zoo.cfg", settings, 0o600))
+	startJava(t, dir, "java", memberClass, "zoo.cfg")
+	startJava(t, dir, "java", standaloneClass, "2181", "standalone")
+	startJava(t, dir, "script", standaloneClass, "2181", "other")
+	startJava(t, dir, "java", "AnotherClass", "2181", "other")
+	used := map[string]bool{"data": true, "logs": true, "standalone": true, "other": false}
+	for name, want := range used {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, name, versionDir), 0o700))
 		if err := Check(filepath.Join(dir, name)); (err != nil) != want {
 			t.Errorf("%s: got %v, want an error: %t", name, err, want)
 		}
 	}
+}
+
+// 'zebu migrate' stops this process, and takes its settings from the properties.
+func TestZooKeeperIsFoundByItsConfiguration(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"zoo.cfg", "other.cfg"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+	pid := startJava(t, dir, "java", "-Dfrom=argument", memberClass, "zoo.cfg")
+	found := FindZooKeeper(dir + "/zoo.cfg")
+	require.NotNil(t, found)
+	assert.Equal(t, pid, found.PID)
+	assert.Equal(t, []string{"from=environment", "from=argument"}, found.Define)
+	assert.Nil(t, FindZooKeeper(dir+"/other.cfg"))
 }
