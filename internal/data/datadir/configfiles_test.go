@@ -1,6 +1,8 @@
 package datadir
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +14,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
+	"zebu/internal/dev/must"
+	"zebu/internal/files"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -166,4 +170,122 @@ func TestUnchangedConfigurationIsNotWrittenAgain(t *testing.T) {
 	activate("the second time", false)
 	require.NoError(t, f.SaveSeen([]byte(text)))
 	activate("after a proposal, whose file it must remove", true)
+}
+
+const threeVoters = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
+
+func configAt(t *testing.T, text string, version proto.Zxid) *quorum.Config {
+	c := must.Get(quorum.ParseConfig(text))(t)
+	c.Version = version
+	return c
+}
+
+// readOnlyMember returns a member that cannot write next to its zoo.cfg.
+func readOnlyMember(t *testing.T, lines string) (*conf.Config, *ConfigFiles) {
+	cfg := conf.Default()
+	cfg.DataDir, cfg.File = t.TempDir(), filepath.Join(t.TempDir(), "gone", "zoo.cfg")
+	cfg.Quorum.Config, cfg.Quorum.Reconfig = *configAt(t, lines, 0), true
+	require.NoError(t, os.MkdirAll(VersionDir(cfg.DataDir), 0o750))
+	return cfg, NewConfigFiles(cfg, zaptest.NewLogger(t))
+}
+
+// With the old groups or weights, a restarted member could elect a leader that lacks writes.
+func TestEveryChangeOfQuorumsIsStored(t *testing.T) {
+	const groups = threeVoters + "group.1=1:2\ngroup.2=3\n"
+	for _, lines := range []string{groups + "weight.1=2", threeVoters + "group.1=1\ngroup.2=2:3"} {
+		cfg, f := readOnlyMember(t, groups)
+		want := configAt(t, lines, 1)
+		require.NoError(t, f.Activate(want))
+		_, lastSeen, err := f.Load(&cfg.Quorum)
+		require.NoError(t, err)
+		require.NotNil(t, lastSeen, lines)
+		assert.Equal(t, want.String(), lastSeen.String())
+	}
+}
+
+// The quorums in force are needed beside those of a proposal, whatever has been stored before.
+func TestLatestCommitIsLoaded(t *testing.T) {
+	const two = "server.1=a:1:2\nserver.2=b:1:2\n"
+	for name, before := range map[string]func(*ConfigFiles) error{
+		"the quorums of zoo.cfg": func(f *ConfigFiles) error {
+			return f.Activate(configAt(t, threeVoters, 1))
+		},
+		"a leftover": func(f *ConfigFiles) error {
+			return writeSpare(f.spareCommitted, configAt(t, two, 9))
+		},
+		"a leftover and the proposal": func(f *ConfigFiles) error {
+			return errors.Join(writeSpare(f.spareCommitted, configAt(t, two, 9)),
+				f.SaveSeen([]byte(configAt(t, two, 2).String())))
+		},
+	} {
+		cfg, f := readOnlyMember(t, threeVoters)
+		require.NoError(t, errors.Join(before(f), f.Activate(configAt(t, two, 2)),
+			f.SaveSeen([]byte(configAt(t, threeVoters, 3).String()))))
+		committed, _, err := f.Load(&cfg.Quorum)
+		require.NoError(t, err)
+		assert.EqualValues(t, 2, committed.Version, "after %s", name)
+
+		cfg.Quorum.Reconfig = false
+		committed, _, err = f.Load(&cfg.Quorum)
+		require.NoError(t, err)
+		assert.Zero(t, committed.Version, "without reconfigEnabled, only zoo.cfg counts")
+	}
+}
+
+func TestNewestProposalWins(t *testing.T) {
+	cfg, f := readOnlyMember(t, threeVoters)
+	require.NoError(t, f.SaveSeen([]byte(configAt(t, "server.1=a:1:2", 5).String())))
+	for _, c := range []struct{ committed, seen, want proto.Zxid }{
+		{0, 4, 5}, {0, 6, 6}, {7, 0, 0},
+	} {
+		cfg.Quorum.Config.Version, cfg.Quorum.LastSeen = c.committed, nil
+		if c.seen > 0 {
+			cfg.Quorum.LastSeen = configAt(t, threeVoters, c.seen)
+		}
+		_, lastSeen, err := f.Load(&cfg.Quorum)
+		require.NoError(t, err)
+		assert.Equal(t, c.want, cmp.Or(lastSeen, &quorum.Config{}).Version, "%+v", c)
+	}
+}
+
+// A member must stop if it cannot store or read its quorums. Otherwise it would use older ones.
+func TestLostConfigurationIsAnError(t *testing.T) {
+	next := configAt(t, "server.1=a:1:2", 5)
+	for _, name := range []string{files.LastSeenConfig, files.CommittedConfig} {
+		for _, obstacle := range []string{name, name + "/file", name + ".tmp/file"} {
+			cfg, f := readOnlyMember(t, threeVoters)
+			require.NoError(t, f.Activate(configAt(t, threeVoters, 1)))
+			write(t, filepath.Join(VersionDir(cfg.DataDir), obstacle), "server.1")
+			if obstacle != name {
+				assert.Error(t, f.SaveSeen([]byte(next.String())), obstacle)
+			}
+			assert.Error(t, f.Activate(next), obstacle)
+			if obstacle != name+".tmp/file" {
+				_, _, err := f.Load(&cfg.Quorum)
+				assert.ErrorContains(t, err, name)
+			}
+		}
+	}
+}
+
+func TestRepairRestoresEveryFileOfTheMembership(t *testing.T) {
+	cfg, f := readOnlyMember(t, threeVoters)
+	cfg.File, cfg.Etcd.Member = filepath.Join(cfg.DataDir, "members.cfg"), true
+	cfg.Quorum.DynamicFile = cfg.File + ".dynamic.1"
+	paths := []string{
+		cfg.File, cfg.Quorum.DynamicFile, cfg.File + ".dynamic.next",
+		f.spareNewest, f.spareCommitted,
+		filepath.Join(cfg.DataDir, "myid"), filepath.Join(cfg.DataDir, EtcdClusterFile),
+	}
+	for _, path := range paths {
+		write(t, path, "text")
+	}
+	assert.Empty(t, f.Repair(cfg))
+	for _, path := range paths {
+		write(t, path, "\x00")
+	}
+	assert.ElementsMatch(t, paths, f.Repair(cfg))
+	for _, path := range paths {
+		assert.Equal(t, "text", string(must.Get(os.ReadFile(path))(t)), path)
+	}
 }

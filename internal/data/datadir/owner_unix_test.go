@@ -15,9 +15,10 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
 )
 
-func TestConversionByRootLeavesNoFilesOfRoot(t *testing.T) {
+func TestCommandsOfRootLeaveNoFilesOfRoot(t *testing.T) {
 	const user = 65534
 	top, cfg := t.TempDir(), conf.Default()
 	cfg.DataDir, cfg.DataLogDir = filepath.Join(top, "data"), filepath.Join(top, "data")
@@ -26,6 +27,10 @@ func TestConversionByRootLeavesNoFilesOfRoot(t *testing.T) {
 	if vfs.ChownAll(top, user, user) != nil || os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
+	restored := memberIn(t, filepath.Join(top, "restored"))
+	require.NoError(t, os.Mkdir(restored.DataDir, 0o700))
+	require.NoError(t, os.Chown(restored.DataDir, user, user))
+	require.NoError(t, WriteRestored(t.Context(), restored, restoredState(t, &mvcc.Memory{})))
 	o, err := OpenOffline(cfg, zap.NewNop())
 	require.NoError(t, err)
 	require.NoError(t, o.WriteForZooKeeper(filepath.Join(top, "back")))

@@ -3,6 +3,7 @@ package datadir
 import (
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/powercut"
 	"zebu/internal/etcd/etcddir/etcddirtest"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -36,8 +38,12 @@ func memberIn(t *testing.T, dir string) *conf.Config {
 
 // etcdSnapshot returns a file with one key.
 func etcdSnapshot(t *testing.T) string {
-	dir, changes := t.TempDir(), []etcddirtest.Change{{Key: "a"}}
-	member := etcddirtest.Dir{PeerURLs: []string{"http://a:1"}, Self: 1, Changes: changes}
+	return snapshotOf(t, etcddirtest.Dir{Changes: []etcddirtest.Change{{Key: "a"}}})
+}
+
+func snapshotOf(t *testing.T, member etcddirtest.Dir) string {
+	dir := t.TempDir()
+	member.PeerURLs, member.Self = []string{"http://a:1"}, 1
 	member.Write(t, dir)
 	db := must.Get(os.ReadFile(dir + "/member/snap/db"))(t)
 	sum := sha256.Sum256(db)
@@ -76,6 +82,7 @@ func requireState(t *testing.T, cfg *conf.Config, z proto.Zxid, keys int64) {
 	require.NoError(t, o.Etcd.Err)
 	require.Equal(t, z, o.Zxid())
 	require.Equal(t, z.Epoch(), must.Get(o.store.CurrentEpoch())(t))
+	require.Equal(t, z.Epoch(), must.Get(o.store.AcceptedEpoch())(t))
 	require.Equal(t, keys, o.Etcd.Keys, "keys")
 }
 
@@ -116,6 +123,38 @@ func TestPowerCutInRestore(t *testing.T) {
 		func() { requireState(t, cfg, state.Zxid(), 1) })
 	c.Quick = !level.Long()
 	powercut.Sweep(t, c)
+}
+
+// Without keys, the command is fast enough to let each of its calls fail. forceSync=no applies only
+// to the server.
+func TestPowerCutInRestoreOfZnodes(t *testing.T) {
+	t.Parallel()
+	root, state := t.TempDir(), restoredState(t, &mvcc.Memory{})
+	cfg := memberIn(t, root+"/data")
+	cfg.DataLogDir, cfg.Etcd, cfg.Log.ForceSync = root+"/log", conf.Etcd{}, false
+	write(t, root+"/log/version-2/historyEnd", "of an old history")
+	restore := func() error { return WriteRestored(t.Context(), cfg, state) }
+	powercut.Sweep(t, creation(t, root, restore, func() { requireState(t, cfg, state.Zxid(), 0) }))
+}
+
+func TestInitializeReportsWhatItCannotRemove(t *testing.T) {
+	root := t.TempDir()
+	write(t, root+"/version-2/log.1", "old")
+	powercut.Sweep(t, powercut.Command{
+		Dir: root,
+		Run: func(note func(string)) error {
+			err := Initialize(root, root+"/log", "1")
+			_, errLog := os.Stat(root + "/version-2/log.1")
+			id, _ := os.ReadFile(root + "/myid")
+			note(fmt.Sprintf("has the log: %t, id: %s", errLog == nil, id))
+			return err
+		},
+		Check: func(s powercut.State) {
+			if s.Done {
+				require.Equal(t, "has the log: false, id: 1\n", s.Note)
+			}
+		},
+	})
 }
 
 func TestPowerCutInConversionForZooKeeper(t *testing.T) {
