@@ -14,6 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/data/datadir"
+	"zebu/internal/data/newensemble"
 	"zebu/internal/data/voting"
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
@@ -26,7 +27,7 @@ import (
 // newDamagedVoter returns a voter with a dataLogDir, whose last log is missing.
 func newDamagedVoter(t *testing.T) testMember {
 	m := newMember(t, true)
-	m.write("zoo.cfg.dynamic.100000000", strings.Replace(members, ":observer", "", 1))
+	m.write("zoo.cfg.dynamic.100000000", voters)
 	store, _, err := m.start()
 	require.NoError(t, err)
 	hdr := proto.TxnHeader{ClientID: 8, Zxid: oldZxid + 1, Type: proto.OpCreateSession}
@@ -48,8 +49,10 @@ func (m testMember) requireAccepted(old map[string]string) {
 	assert.EqualValues(t, 1007, rep.Applied().Epoch())
 	assert.Zero(t, rep.Sessions().Len(), "sessions")
 	assert.Len(t, m.config().Quorum.Config.Members, 3)
+	assert.Equal(t, "1 2 3", must.Get(voting.Load(store, 1, rep.Applied()))(t).LastVoters)
 	kept := must.Get(filepath.Glob(filepath.Join(m.dir, "*/version-2/before-recovery.1007")))(t)
 	assert.Equal(t, old, m.files(kept...), "the old files")
+	assert.Equal(t, m.read("zoo.cfg"), m.read("data/version-2/before-recovery.1007/zoo.cfg"))
 }
 
 func TestAcceptLoss(t *testing.T) {
@@ -169,4 +172,44 @@ func TestCorruptionDoesNotHideADivergence(t *testing.T) {
 	defer store.Close()
 	basis, _ := rep.Tree().Basis()
 	assert.Equal(t, recovery.Branch(5), basis.Origin, "the history whose members follow")
+}
+
+// Clients hang if the zxid goes back, and an epoch's directory may have the only copy of its files.
+func TestNewEpochIsUnused(t *testing.T) {
+	m := newDamagedVoter(t)
+	create(t, m.dir, map[string]string{"data/version-2/before-recovery.1021/": ""})
+	ask := answering(recovery.Report{ID: 2, Standing: recovery.Empty, Accepted: 20})
+	o := Options{AcceptLoss: true, DryRun: true, Ask: ask}
+	assert.EqualValues(t, 1022, must.Get(Recover(t.Context(), m.config(), o))(t).NewZxid.Epoch())
+}
+
+// It has no zoo.cfg here. Either form of the command completes the recovery.
+func TestLossIsAcceptedOnAStandaloneServer(t *testing.T) {
+	m := newDamagedVoter(t)
+	withoutMembers, _, _ := strings.Cut(m.read("zoo.cfg"), "reconfigEnabled")
+	m.change("zoo.cfg.*", map[string]string{"zoo.cfg": withoutMembers})
+	cfg := m.config()
+	cfg.File = ""
+	_, err := Recover(t.Context(), cfg, Options{AcceptLoss: true, afterStep: killAfter(0)})
+	require.ErrorIs(t, err, errKilled)
+	r := must.Get(Recover(t.Context(), cfg, Options{}))(t)
+	store, rep, err := m.start()
+	require.NoError(t, err)
+	defer store.Close()
+	assert.Equal(t, r.NewZxid, rep.Applied())
+	assert.Zero(t, rep.Tree().Origin(), "the origin, with which it can still join its ensemble")
+}
+
+// Without the report, no run could resume. Without the member list, old quorums would come back.
+func TestFailedWriteOfANewFileIsReported(t *testing.T) {
+	from, dir := t.TempDir(), t.TempDir()
+	create(t, from, map[string]string{"committedConfig": voters})
+	create(t, dir, map[string]string{"committedConfig/in the way": "", reportName + "/too": ""})
+	j := &job{snapDir: from, cfg: conf.Default()}
+	assert.ErrorContains(t, j.keepConfigFiles(dir), "committedConfig")
+
+	j.cfg.Etcd = conf.Etcd{}
+	rep := stateAt(t, oldZxid).Replica
+	state := must.Get(newensemble.FromSurvivor(rep, newensemble.Keys{}, newensemble.Options{}))(t)
+	assert.ErrorContains(t, j.writeNew(t.Context(), dir, j.cfg, state, &Report{}), reportName)
 }

@@ -128,3 +128,78 @@ func TestServingEnsemble(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyChangesNothingInADryRunOrWithoutDataDir(t *testing.T) {
+	m := newMember(t, true)
+	cfg := m.config()
+	m.change("data/*", nil)
+	before := contents(t, m.dir)
+	assert.Len(t, must.Get(Empty(cfg, EmptyOptions{DryRun: true, WriteID: true}))(t), 2)
+	assert.Equal(t, before, contents(t, m.dir))
+
+	m.change("data", nil)
+	m.requireRefusal("mount dataDir", func() error {
+		_, err := Empty(cfg, EmptyOptions{WriteID: true})
+		return err
+	})
+}
+
+// A server that starts with half of its files, or with its old members, could vote wrongly.
+func TestFailedRejoinKeepsTheServerOff(t *testing.T) {
+	intact := newMember(t, true)
+	fail := func() error { return errKilled }
+	for _, c := range []struct {
+		remove string
+		EmptyOptions
+	}{
+		{"", EmptyOptions{Configure: fail}},
+		{"*/version-2/*", EmptyOptions{Configure: fail}},
+		{"data/version-2/*", EmptyOptions{afterStep: killAfter(1)}},
+		{"log/version-2", EmptyOptions{Configure: fail}},
+	} {
+		m := intact.clone(t)
+		m.change(c.remove, nil)
+		_, err := Empty(m.config(), c.EmptyOptions)
+		require.ErrorIs(t, err, errKilled, c.remove)
+		assert.True(t, IsInterrupted(m.config()), c.remove)
+	}
+}
+
+// The copies are the only way back, so a second run must not replace them with the new files.
+func TestRejoinKeepsTheFirstConfiguration(t *testing.T) {
+	m := newMember(t, true)
+	m.write("data/cluster.json", "{}")
+	cfg, before := m.config(), contents(t, m.dir)
+	cfg.Etcd.Member = true
+	names := []string{
+		"zoo.cfg", "zoo.cfg.dynamic.next", "zoo.cfg.dynamic.100000000", "data/myid",
+		"data/cluster.json",
+	}
+	overwrite := EmptyOptions{Configure: func() error {
+		for _, name := range names {
+			m.write(name, "new")
+		}
+		return errKilled
+	}}
+	const obstacle = "data/version-2/recovering/tmp.myid"
+	m.change("", map[string]string{obstacle + "/file": ""})
+	_, err := Empty(cfg, overwrite)
+	require.ErrorContains(t, err, "tmp.myid", "a copy has failed")
+	m.change(obstacle, nil)
+	_, err = Empty(cfg, overwrite)
+	require.ErrorIs(t, err, errKilled)
+	kept := contents(t, must.Get(Empty(cfg, EmptyOptions{}))(t)[0])
+	for _, name := range names {
+		assert.Equal(t, before[name], kept[filepath.Base(name)], name)
+	}
+}
+
+func TestRejoinRestoresALostID(t *testing.T) {
+	m := newMember(t, false)
+	cfg := m.config()
+	m.change("data/myid", map[string]string{"data/version-2/voters": "2 3"})
+	old := m.files(m.dir)
+	must.Get(Empty(cfg, EmptyOptions{WriteID: true}))(t)
+	m.requireKept(old)
+	m.requireEmpty()
+}

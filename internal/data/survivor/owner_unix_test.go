@@ -21,14 +21,27 @@ import (
 	"zebu/internal/sys/vfs"
 )
 
-// TestRootKeepsTheOwner checks that the server's own user can start it after "sudo zebu recover".
+// TestRootKeepsTheOwner checks that the server's own user can start it after a command under sudo.
 func TestRootKeepsTheOwner(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")
 	}
 	const user = 4711
-	for _, dynamic := range []bool{false, true} {
-		m := newMember(t, dynamic)
+	recoverAlone := func(m testMember) error { return m.recovery(Options{})() }
+	rejoin := func(m testMember) error {
+		cfg := m.config()
+		m.change("data/myid", nil)
+		write := func() error { return secondcopy.Write(cfg.File+".dynamic.7", []byte(members), 0) }
+		_, err := Empty(cfg, EmptyOptions{WriteID: true, Configure: write})
+		return err
+	}
+	restore := func(m testMember) error {
+		_, err := Replace(m.config(), ReplaceOptions{Write: writeNewFiles})
+		return err
+	}
+	for i, command := range []func(testMember) error{recoverAlone, recoverAlone, rejoin, restore} {
+		m := newMember(t, i > 0)
 		walk := func(visit func(path string) error) {
 			require.NoError(t, filepath.WalkDir(m.dir, func(path string, _ fs.DirEntry, err error) error {
 				require.NoError(t, err)
@@ -36,8 +49,7 @@ func TestRootKeepsTheOwner(t *testing.T) {
 			}))
 		}
 		walk(func(path string) error { return os.Lchown(path, user, user) })
-		_, err := Recover(t.Context(), m.config(), Options{})
-		require.NoError(t, err)
+		require.NoError(t, command(m))
 		walk(func(path string) error {
 			info, err := os.Lstat(path)
 			if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
@@ -117,5 +129,25 @@ func TestRootRecoversOnItsMountPoint(t *testing.T) {
 	require.NoError(t, err)
 	if after, _ := vfs.OS.ReadDir(mount); !slices.Equal(before, after) {
 		t.Errorf("root's directory has %v, want %v", after, before)
+	}
+}
+
+// TestRootCopiesNoPrivateFile makes each file that a command keeps the user's link to one of root.
+func TestRootCopiesNoPrivateFile(t *testing.T) {
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("only root on Linux checks links")
+	}
+	const user = 4711
+	m, private := newMember(t, false), filepath.Join(t.TempDir(), "private")
+	require.NoError(t, os.WriteFile(private, []byte("for root"), 0o600))
+	commands := m.commands(m.config())
+	for name, command := range map[string]func() error{
+		"data/version-2/snapshot.1": commands[0],
+		"zoo.cfg.dynamic.next":      commands[1],
+	} {
+		link := filepath.Join(m.dir, name)
+		require.NoError(t, errors.Join(os.Symlink(private, link), vfs.ChownAll(m.dir, user, user)))
+		m.requireRefusal(vfs.ErrForeignLink.Error(), command)
+		require.NoError(t, os.Remove(link))
 	}
 }

@@ -100,6 +100,33 @@ func TestPowerCutInRejoin(t *testing.T) {
 	})
 }
 
+// Each call fails in turn. To save time, only the runs that still report success are checked.
+func TestRejoinReportsEveryFailureThatMatters(t *testing.T) {
+	t.Parallel()
+	m := newMember(t, false)
+	old, cfg, successes := m.files(m.dir), m.config(), 0
+	powercut.Sweep(t, powercut.Command{
+		Dir:     m.dir,
+		Scratch: []string{"*"},
+		Run: func(note func(string)) error {
+			_, err := Empty(cfg, EmptyOptions{})
+			if err == nil {
+				successes++
+				note(fmt.Sprint(successes))
+			}
+			return err
+		},
+		Check: func(s powercut.State) {
+			if s.Done {
+				kept := m.read("data/version-2/" + emptiedName + "/zoo.cfg")
+				require.Equal(t, m.read("zoo.cfg"), kept)
+				m.requireKept(old)
+				m.requireEmpty()
+			}
+		},
+	})
+}
+
 // With its myid, a member that has lost its disk can start. It must not vote then.
 func TestPowerCutInRejoinOnANewDisk(t *testing.T) {
 	m := newMember(t, false)

@@ -27,6 +27,7 @@ import (
 
 const (
 	members = "server.1=127.0.0.1:1:2:observer\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n"
+	voters  = "server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n"
 	oldZxid = 0x500000001
 )
 
