@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -13,6 +12,7 @@ import (
 	"zebu/internal/data/persist"
 	"zebu/internal/files"
 	"zebu/internal/recovery"
+	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
 )
 
@@ -69,11 +69,12 @@ func (j *job) keepConfigFiles(to string) error {
 			if err := vfs.CheckRead(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
-			content, err := os.ReadFile(path)
+			// The new file has another modification time, so its copy would no longer repair it.
+			content, err := secondcopy.ReadOptional(path)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
-			// An empty file is restored from its second copy at the next start.
+			// An unreadable file without a valid copy becomes an empty one.
 			if err != nil && !vfs.IsUnreadable(err) {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -19,6 +20,7 @@ import (
 	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
 	"zebu/internal/recovery"
+	"zebu/internal/sys/secondcopy"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
@@ -172,6 +174,23 @@ func TestCorruptionDoesNotHideADivergence(t *testing.T) {
 	defer store.Close()
 	basis, _ := rep.Tree().Basis()
 	assert.Equal(t, recovery.Branch(5), basis.Origin, "the history whose members follow")
+}
+
+// Only an unchanged modification time tells a flipped bit from an operator's edit.
+func TestAcceptLossKeepsNoCorruptMemberList(t *testing.T) {
+	const name = "data/version-2/committedConfig"
+	m := newDamagedVoter(t)
+	path, written := filepath.Join(m.dir, name), time.Unix(1e9, 0)
+	for _, text := range []string{voters, strings.Replace(voters, "server.3", "server.7", 1)} {
+		m.write(name, text)
+		require.NoError(t, os.Chtimes(path, written, written))
+		if text == voters {
+			must.Get(secondcopy.Repair(path))(t)
+		}
+	}
+	require.Equal(t, voters, string(must.Get(secondcopy.Read(path))(t)), "before the recovery")
+	must.Get(Recover(t.Context(), m.config(), Options{AcceptLoss: true}))(t)
+	assert.Equal(t, voters, string(must.Get(secondcopy.Read(path))(t)))
 }
 
 // Clients hang if the zxid goes back, and an epoch's directory may have the only copy of its files.
