@@ -178,3 +178,13 @@ func copyOwner(like, dir string) error {
 	}
 	return datadir.SetOwner(dir, info)
 }
+
+// giveLockAway gives a lock that root has created to the owner of its version-2. Otherwise the
+// server could not open it.
+func giveLockAway(dir string) error {
+	owner, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	return giveAway(filepath.Join(dir, storage.LockName), owner)
+}

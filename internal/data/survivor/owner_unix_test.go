@@ -42,6 +42,7 @@ func TestRootKeepsTheOwner(t *testing.T) {
 	}
 	for i, command := range []func(testMember) error{recoverAlone, recoverAlone, rejoin, restore} {
 		m := newMember(t, i > 0)
+		m.change("*/version-2/zebu.lock", nil)
 		walk := func(visit func(path string) error) {
 			require.NoError(t, filepath.WalkDir(m.dir, func(path string, _ fs.DirEntry, err error) error {
 				require.NoError(t, err)

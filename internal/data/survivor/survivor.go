@@ -101,6 +101,9 @@ func Recover(ctx context.Context, cfg *conf.Config, o Options) (_ *Report, err e
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, j.store.Close()) }()
+	if err := errors.Join(giveLockAway(j.snapDir), giveLockAway(j.logDir)); err != nil {
+		return nil, err
+	}
 	report, err := readReport(j.recovering())
 	switch {
 	case err == nil:
