@@ -34,10 +34,17 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 	case strings.HasPrefix(dataDir, from+string(filepath.Separator)):
 		return fmt.Errorf("%s is inside the keys; name another directory", dataDir)
 	}
-	server := filepath.Join(from, "..", "..", "..")
-	if current, _ := keysIn(server).CurrentDir(); current == from {
-		if err := inuse.Check(server); err != nil {
-			return err
+	resolved, err := filepath.EvalSymlinks(from)
+	if err != nil {
+		return err
+	}
+	// A link may lead to the keys, or from the server's directory to another disk.
+	for _, keys := range []string{from, resolved} {
+		server := filepath.Join(keys, "..", "..", "..")
+		if current, _ := keysIn(server).CurrentDir(); current == keys {
+			if err := inuse.Check(server); err != nil {
+				return err
+			}
 		}
 	}
 	if dryRun {

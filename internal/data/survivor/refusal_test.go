@@ -264,6 +264,28 @@ func TestCommandsRefuseARunningServer(t *testing.T) {
 	}
 }
 
+// A copy of files that are changing could lack keys.
+func TestFromKeysFindsTheRunningServerBehindLinks(t *testing.T) {
+	for link, keys := range map[string]string{"data/version-2": "etcd/0", "keys": ""} {
+		m := testMember{t, t.TempDir()}
+		version := m.dir + "/data/version-2"
+		target := version + "/etcd/0"
+		if keys != "" {
+			target = t.TempDir()
+		}
+		require.NoError(t, os.Mkdir(m.dir+"/data", 0o700))
+		if err := os.Symlink(target, m.dir+"/"+link); err != nil {
+			t.Skip(err)
+		}
+		create(t, version+"/etcd/0", map[string]string{files.KeysID: "id"})
+		create(t, version+"/etcd", map[string]string{files.CurrentKeys: "0 0\n"})
+		lock := must.Get(vfs.OS.Lock(version + "/" + storage.LockName))(t)
+		err := FromKeys(t.Context(), m.dir+"/"+link+"/"+keys, m.dir+"/new", false)
+		assert.ErrorContains(t, err, "stop the server first", "with the link %s", link)
+		require.NoError(t, lock.Close())
+	}
+}
+
 func TestCommandsRefuseWithoutTheLock(t *testing.T) {
 	m := newMember(t, true)
 	const lock = "log/version-2/" + storage.LockName
