@@ -152,6 +152,8 @@ func TestSelection(t *testing.T) {
 		{Path: "/a"}:               "/a",
 		{Path: "/a", Below: true}:  "/a /a/ /a/b",
 		{Path: "/a/", Below: true}: "/a/ /a/b",
+		{Path: "/a/"}:              "/a/",
+		{Path: ".*"}:               "",
 		{Path: "/a*"}:              "/a /a-b /a/ /a/b /a0",
 		{Path: "\xff*"}:            "\xff\xff",
 	} {
@@ -163,6 +165,23 @@ func TestSelection(t *testing.T) {
 		}
 		assert.Equal(t, want, strings.Join(got, " "), "%+v selects %q", s, got)
 	}
+}
+
+func TestSelectionOfRangesAndTimes(t *testing.T) {
+	s := timetravel.Selection{Path: "/b", Below: true, Since: time.Unix(2, 0), Until: time.Unix(3, 0)}
+	for r, want := range map[timetravel.Range]bool{
+		{Key: "/a", End: "/b"}:   false,
+		{Key: "/a", End: "/c"}:   true,
+		{Key: "/b/x", End: "/c"}: true,
+		{Key: "/b0"}:             false,
+	} {
+		assert.Equal(t, want, s.Names().Overlaps(r), "%q", r)
+	}
+	for second, want := range []bool{false, false, true, true, false} {
+		assert.Equal(t, want, s.HasTime(time.Unix(int64(second), 0)), "at %d s", second)
+	}
+	assert.True(t, timetravel.Selection{}.HasTime(time.Unix(1, 0)))
+	assert.Equal(t, "/app/b", timetravel.Selection{Path: "b/", Chroot: "/app"}.ForZnodes().Path)
 }
 
 func TestStateAfterClockStep(t *testing.T) {
