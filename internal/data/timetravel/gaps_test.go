@@ -204,6 +204,7 @@ func TestStateOfIncompleteDirectory(t *testing.T) {
 		{"log.100000001:node-7", last, "missing after 0x6: "},
 		{"snapshot.6:node-6 snapshot.4:node-4", last, "0x100000002 8000 false"},
 		{"-log.1 -log.3 snapshot.4:node-4", zxid(5), "snapshot.4: "},
+		{"-log.1 -log.3 -log.5 snapshot.6:node-6", last, "no snapshot that leads"},
 		// ZooKeeper's snapshots can have the effects of transactions after their names.
 		{"snapshot.4>snapshot.3", zxid(3), "0x3 3000 false"},
 		{"snapshot.4>snapshot.3 -snapshot.0 -snapshot.2", zxid(3), "no snapshot that leads"},

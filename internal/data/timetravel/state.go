@@ -178,11 +178,13 @@ func (d *dataDir) loadTree(ctx context.Context, s *State, first proto.Zxid) erro
 		if err == nil && last <= s.Zxid {
 			s.Tree, err = b.loader.Finish(f.zxid)
 		}
-		if s.Tree == nil {
-			problems = errors.Join(problems, err)
-			continue
+		if s.Tree != nil {
+			return replay(ctx, d, f.zxid, s.Zxid, s.applyToTree)
 		}
-		return replay(ctx, d, f.zxid, s.Zxid, s.applyToTree)
+		problems = errors.Join(problems, err)
+		if f.zxid < first {
+			break // the run lacks the transactions between an older snapshot and this one
+		}
 	}
 	return errors.Join(fmt.Errorf("%s has no snapshot that leads to zxid %v: choose a later "+
 		"state, or use a backup", d.path, s.Zxid), problems)
