@@ -16,26 +16,33 @@ type backups struct{ dir *backup.Dir }
 
 func (s backups) Read(ctx context.Context, r Reader) error {
 	var damage error
-	last := proto.Zxid(-1)
+	last, end := proto.Zxid(-1), proto.Zxid(-1) // end is where the logs so far should end
 	for _, b := range s.dir.Backups {
 		if b.First.Zxid > last {
 			if err := beginBackup(r, b, last, damage); err != nil {
 				return err
 			}
-			last, damage = b.First.Zxid, nil
+			last = b.First.Zxid
+			if last >= end {
+				damage = nil
+			}
 		}
 		if b.Last.Zxid <= last {
 			continue
 		}
 		var failure error
-		damage = b.ReadLog(ctx, func(rec *storage.Record) error {
+		err := b.ReadLog(ctx, func(rec *storage.Record) error {
 			if rec.Header.Zxid > last {
 				last, failure = rec.Header.Zxid, r.Txn(rec)
 			}
 			return failure
 		})
-		if damage != nil && (failure != nil || !errors.Is(damage, backup.ErrCorrupt)) {
-			return damage
+		if err != nil && (failure != nil || !errors.Is(err, backup.ErrCorrupt)) {
+			return err
+		}
+		end = max(end, b.Last.Zxid)
+		if err != nil || last == end { // a shorter log does not replace a corrupt one
+			damage = err
 		}
 	}
 	if damage != nil {
