@@ -31,6 +31,7 @@ type server struct {
 	etcdOff bool
 	fs      vfs.FS
 	options func(*storage.Options) // may be nil
+	engine  *plainEngine           // nil for Badger
 
 	etcdFlags bool
 
@@ -81,6 +82,9 @@ func (s *server) open(fsys vfs.FS) (*History, error) {
 		require.NoError(s, err)
 		h.Keys = BadgerKeys(s.dataDir, mvcc.Options{Authority: users.Authority}, zap.NewNop())
 		h.Keys.FS = fsys
+		if s.engine != nil {
+			h.Keys.Engine = s.engine
+		}
 		h.SyncKeys = func() error { return h.Keys.Use(s.r.Keys) }
 	}
 	return h, nil
@@ -167,7 +171,8 @@ func (s *server) stop() {
 }
 
 // run starts the server, does the steps, and stops it. A step is "snapshot", "znode" for a
-// transaction of ZooKeeper, "epoch" for one that begins an epoch, or one of etcdRequest.
+// transaction of ZooKeeper, "epoch" for one that begins an epoch, "signed" for a put by a user, or
+// one of etcdRequest.
 func (s *server) run(steps ...string) {
 	s.Helper()
 	require.Empty(s, s.start())
@@ -218,7 +223,11 @@ func transaction(t *testing.T, z proto.Zxid, step string) (*proto.TxnHeader, []b
 		hdr := &proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Type: proto.OpCreateSession}
 		return hdr, proto.AppendInt32(nil, 1000)
 	}
-	record, err := mvcc.NewRecord(etcdRequest(step)).Encode()
+	request := mvcc.NewRecord(etcdRequest(step))
+	if step == "signed" {
+		request.User = "root"
+	}
+	record, err := request.Encode()
 	require.NoError(t, err)
 	return &proto.TxnHeader{Zxid: z, Type: proto.OpEtcd}, proto.AppendBuf(nil, record)
 }

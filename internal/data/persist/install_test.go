@@ -135,6 +135,8 @@ func TestReceiveReportsProgress(t *testing.T) {
 	received, err := s.h.Receive(r, l, z, true, func() { calls++ })
 	require.NoError(s, err)
 	defer func() { require.NoError(s, received.Close()) }()
+	assert.Equal(t, "a b", keysOf(t, received.Store))
+	assert.Same(t, received.Store, l.Etcd)
 	before := calls
 	_, err = received.Store.HashKV(0)
 	if err != nil || before == 0 || calls != before {
