@@ -32,10 +32,11 @@ func (h *History) SetGivenUp() {
 func (h *History) SetDiverged() { h.diverged.tree = true }
 
 // hasLogged reports whether z came through this server's logs, and not with a leader's snapshot.
+// If the logs cannot be listed, it assumes so, because that only keeps more files.
 func (h *History) hasLogged(z proto.Zxid) bool {
 	logs, err := h.logs()
 	if err != nil || len(logs) == 0 {
-		return false
+		return err != nil
 	}
 	first, ok := files.Zxid(logs[0])
 	return ok && proto.Zxid(first) <= z

@@ -431,6 +431,9 @@ var resyncs = []resync{
 		_, err := s.h.Truncate(0, 1)
 		require.ErrorIs(s, err, storage.ErrCannotTruncate)
 	}, "divergedLogs keys"},
+	{"the leader lacks a write that may be committed", nil, func(s *server) {
+		s.engine.failAll(func() { _, _ = s.h.Truncate(0, 1) }) // the logs cannot be listed
+	}, "divergedLogs keys"},
 	{"the leader lacks a write of another leader's snapshot", func(s *server) {
 		s.run("snapshot")
 		s.remove("log.*", "snapshot.0")
