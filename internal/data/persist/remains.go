@@ -145,8 +145,10 @@ func (r *recoverer) acceptEpochs() error {
 		r.Damage = err.Error()
 	}
 	if errors.As(err, new(*EpochError)) {
-		d.AcceptedEpoch, _ = r.h.Store.AcceptedEpoch() // it is 0 if that is the damaged file
-		err = nil
+		d.AcceptedEpoch, err = epochOr(r.h.Store.AcceptedEpoch, 0)
+		if _, damaged := storage.CorruptionReason(err); damaged {
+			err = nil // the epoch is 0 then
+		}
 	}
 	d.AcceptedEpoch = max(d.AcceptedEpoch, highest, r.Info.Mark.Epoch())
 	return err

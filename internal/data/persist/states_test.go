@@ -123,6 +123,11 @@ var diskStates = []diskState{
 	{"recovered", "member", (*server).runRecovered,
 		"keys(a,b) last=100000002 epochs=1,1 voters=1",
 		"keys(a,b) last=100000002 epochs=1,1 basis=7 pending"},
+	{"recovered, and a corrupt epoch since", "alone", func(s *server) {
+		s.runRecovered()
+		s.write("acceptedEpoch", "5")
+		s.write("currentEpoch", "x")
+	}, "refused", "keys(a,b) last=100000002 epochs=5,0 damage basis=100000002"},
 	{"recovered, and keys lost since", "standalone", func(s *server) {
 		s.runRecovered()
 		s.remove("etcd", "log.1", "snapshot.0")
