@@ -6,14 +6,18 @@ import (
 	"errors"
 	"io"
 	"os"
+	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/dev/must"
+	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
+	"zebu/zab"
 )
 
 // Each change begins with the committed keys a and b, and an uncommitted c.
@@ -107,6 +111,27 @@ func TestAdoptedKeysAreUsed(t *testing.T) {
 		}
 		return "", err
 	})
+}
+
+// The reader of a log reuses its buffer, while the keys and the transactions for learners remain.
+func TestStartWithLargeLogs(t *testing.T) {
+	s := newPlainServer(t, "member")
+	s.run()
+	restore, steps := s.backUp("etcd"), []string{"fill a", "large", "large", "large", "large"}
+	s.run(append(steps, "snapshot")...)
+	s.logOnly(steps...)
+	restore(s)
+	require.NoError(t, s.recover())
+	defer s.stop()
+	found := must.Get(s.r.Keys.Store.Range(&pb.RangeRequest{Key: []byte("a")}))(t)
+	require.Len(t, found.Kvs, 1)
+	assert.Equal(t, valueOf("a"), found.Kvs[0].Value)
+	want := zab.NewCommitLog(0)
+	for i, step := range steps {
+		hdr, body := transaction(t, proto.Zxid(len(steps)+i+1), step)
+		require.NoError(t, want.Append(zab.Txn{Zxid: hdr.Zxid, Data: append(hdr.Append(nil), body...)}))
+	}
+	assert.True(t, reflect.DeepEqual(want, s.r.Disk.Log), "the transactions for learners differ")
 }
 
 // A start removes all key spaces except the one that CURRENT names.

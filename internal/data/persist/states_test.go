@@ -115,6 +115,10 @@ var diskStates = []diskState{
 		s.etcdOff = false
 	}, "keys() last=0 epochs=1,0 damage noVote readable=1 voters=1",
 		"keys() last=1 epochs=1,0 damage basis=1"},
+	{"corrupt log right after the snapshot", "standalone", func(s *server) {
+		s.run("znode", "snapshot", "marker", "a")
+		s.damage("log.*", "marker")
+	}, "refused", "keys(a,marker) last=1 damage badKeys basis=1"},
 	{"corrupt snapshot", "alone", func(s *server) {
 		s.run("znode", "snapshot", "znode")
 		s.purge()
