@@ -36,8 +36,12 @@ const divergedReason = "it differed from that of other members, and was being re
 // other members. Until [Store.EndReplace], the history is marked as with [Store.SetIncomplete].
 // Only the goroutine that appends to the log may call SetDiverged.
 func (s *Store) SetDiverged() error {
-	if s.checkComplete() != nil {
+	err := s.checkComplete()
+	if _, isMarked := CorruptionReason(err); isMarked {
 		return nil // the earlier marker file must stay until the member enters an epoch
+	}
+	if err != nil {
+		return err
 	}
 	s.diverged = true
 	return s.SetIncomplete(divergedReason)

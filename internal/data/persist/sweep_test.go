@@ -178,8 +178,6 @@ func TestFailedCallInEachAcceptance(t *testing.T) {
 func TestFailedCallInEachResync(t *testing.T) {
 	data, z := plainSnapshot(t)
 	w := newSweep(writeOfKeys + `|^get 3|^open keysSynced`) // the leader's keys are in etcd/3
-	// Store.SetDiverged takes a marker file that it cannot open for an existing one.
-	w.mayDiffer = func(call, _, _ string) bool { return call == "open incomplete" }
 	for _, r := range resyncs {
 		t.Run(r.name, func(t *testing.T) { w.run(r.newServer(t), r.attempt(data, z)) })
 	}
