@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/internal/dev/must"
 )
@@ -230,4 +231,80 @@ func TestPutAtReturnsOnlyThePutOfItsRevision(t *testing.T) {
 		}
 		assert.Equal(t, want, got, "revision %d", rev)
 	}
+}
+
+// revisionsOf returns the revisions of the events in each response.
+func revisionsOf(out []WatchResponse) (list [][]int64) {
+	for _, r := range out {
+		var revisions []int64
+		for _, e := range r.Events {
+			revisions = append(revisions, e.Kv.ModRevision)
+		}
+		list = append(list, revisions)
+	}
+	return list
+}
+
+func TestWatchesContinueAfterASnapshot(t *testing.T) {
+	s, h := newTestStore(t, Options{}), NewHub(1)
+	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a")})
+	seen := mustApply(t, s.Store, put("a", "", 0))
+	require.Len(t, must.Get(h.Publish(seen.Revision, seen.Events, s))(t), 1)
+	s.do(put("a", "", 0), nil)
+	s.do(put("a", "", 0), nil)
+	s.store()
+	h.Reset(s.Revision())
+	assert.Empty(t, h.Progress(1))
+	assert.Equal(t, [][]int64{{3, 4}}, revisionsOf(catchUpAll(t, h, s)))
+	assert.Equal(t, []WatchResponse{{Stream: 1, Watch: NoWatch, Revision: 4}}, h.Progress(1))
+}
+
+// A round ends at a size limit, but never within a revision. A watch that is ahead of the round
+// must not be set back.
+func TestSmallRoundKeepsRevisionsWhole(t *testing.T) {
+	s, value := newTestStore(t, Options{}), strings.Repeat("v", minRoundBytes)
+	for range 3 {
+		s.do(&pb.TxnRequest{Success: opsOf(put("a", value, 0), put("b", value, 0))}, nil)
+	}
+	s.store()
+	h := NewHub(s.Revision())
+	h.LimitPrevious(0)
+	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("c"), StartRevision: 2})
+	h.Create(2, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 4})
+	assert.ElementsMatch(t, [][]int64{{2, 2}, {3, 3}, {4, 4}, {4}}, revisionsOf(catchUpAll(t, h, s)))
+}
+
+// The history may have gaps if it is read after a compaction.
+func TestWatchIsCancelledByACompactionDuringItsRound(t *testing.T) {
+	s := newTestStore(t, Options{})
+	for range 3 {
+		s.do(put("a", "", 0), nil)
+	}
+	s.store()
+	h := NewHub(s.Revision())
+	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2, PrevKv: true})
+	_, round, err := h.StartCatchUp(s.Store)
+	require.NoError(t, err)
+	require.NoError(t, round.Read(s.mem.View()))
+	s.compactAll(4)
+	assert.Empty(t, must.Get(h.FinishCatchUp(round, s.Store))(t))
+	want := []WatchResponse{{Stream: 1, Canceled: true, CompactRevision: 4}}
+	assert.Equal(t, want, catchUpAll(t, h, s))
+}
+
+// A client resumes at the revision of the compaction, so that must work. It gets no previous value
+// there, however much of the compaction the member has done.
+func TestWatchWithPreviousValuesStartsAtACompaction(t *testing.T) {
+	s := newTestStore(t, Options{})
+	s.do(put("a", "0", 0), nil)
+	before := mustApply(t, s.Store, put("a", "1", 0)).Events[0]
+	deletion := *mustApply(t, s.Store, &pb.DeleteRangeRequest{Key: []byte("a")}).Events[0]
+	deletion.PrevKv = before.Kv
+	s.do(&pb.CompactionRequest{Revision: 3}, nil)
+	s.store()
+	h := NewHub(s.Revision())
+	h.Create(1, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 3, PrevKv: true})
+	out := catchUpAll(t, h, s)
+	require.Len(t, out, 1)
+	assert.Equal(t, []*mvccpb.Event{before, &deletion}, out[0].Events)
 }

@@ -33,6 +33,7 @@ func gets(n int, more ...*pb.RequestOp) (list []*pb.RequestOp) {
 
 func TestCheck(t *testing.T) {
 	type ops = []*pb.RequestOp
+	once, twice := ops{putOp("a")}, ops{putOp("a"), putOp("a")}
 	txn := func(list ...*pb.RequestOp) Message { return &pb.TxnRequest{Success: list} }
 	for name, c := range map[string]struct {
 		request Message
@@ -55,6 +56,11 @@ func TestCheck(t *testing.T) {
 		"28 and 100 nested":           {txn(gets(27, txnOp(gets(100), nil))...), nil},
 		"29 and 100 nested":           {txn(gets(28, txnOp(gets(100), nil))...), ErrTooManyOps},
 		"put twice":                   {txn(putOp("a"), putOp("a")), ErrDuplicateKey},
+		"put twice, apart":            {txn(putOp("a"), putOp("b"), putOp("a")), ErrDuplicateKey},
+		"twice in then":               {txn(txnOp(twice, nil)), ErrDuplicateKey},
+		"twice in else":               {txn(txnOp(nil, twice)), ErrDuplicateKey},
+		"in two thens":                {txn(txnOp(once, nil), txnOp(once, nil)), ErrDuplicateKey},
+		"put where a delete starts":   {txn(putOp("a"), delOp("a", "c")), ErrDuplicateKey},
 		"put in both branches":        {&pb.TxnRequest{Success: ops{putOp("a")}, Failure: ops{putOp("a")}}, nil},
 		"put and delete":              {txn(putOp("a"), delOp("a", "")), ErrDuplicateKey},
 		"put and delete around it":    {txn(putOp("b"), delOp("a", "c")), ErrDuplicateKey},

@@ -139,6 +139,10 @@ func (m *watchModel) create(stream StreamID) {
 	}
 	d := m.hub.Create(stream, r)
 	require.True(m.t, d.Created, "%+v", d)
+	old := m.watches[[2]int64{int64(stream), r.WatchId}]
+	isTaken := r.WatchId != 0 && old != nil && !old.ended
+	isEmpty := r.RangeEnd != nil && r.RangeEnd[0] != 0 && r.RangeEnd[0] <= r.Key[0]
+	require.Equal(m.t, isTaken || isEmpty, d.Canceled, "refusal of %v", r)
 	if d.Canceled {
 		m.seen["refused: "+d.Reason]++
 		require.EqualValues(m.t, NoWatch, d.Watch, "refused")
@@ -337,9 +341,11 @@ func (m *watchModel) step() {
 // TestWatchModel does random operations, lets all watches catch up, and checks what each has
 // received.
 func TestWatchModel(t *testing.T) {
-	level.NeedAll(t)
-	seen := map[string]int{}
-	for seed := range uint64(120) {
+	seen, stride := map[string]int{}, uint64(1)
+	if level.Short() {
+		stride = 11
+	}
+	for seed := uint64(0); seed < 120; seed += stride {
 		m := newWatchModel(t, seed)
 		m.seen = seen
 		if seed >= 60 {
@@ -372,6 +378,9 @@ func TestWatchModel(t *testing.T) {
 		require.LessOrEqual(t, n, len(m.watches), "watches")
 	}
 	t.Log(seen)
+	if level.Short() {
+		return // too few seeds for the rare situations
+	}
 	for _, what := range []string{
 		"progress", "progress of a stream", "canceled by compaction", "previous value compacted", "round from history",
 		"refused: " + reasonDuplicate, "refused: " + reasonEmpty,

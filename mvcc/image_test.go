@@ -99,3 +99,40 @@ func withChecksum(records []byte) []byte {
 	b = append(b, 0, 0)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
+
+// Write lets a faultyStorage be the destination of an image.
+func (s *faultyStorage) Write(b []byte) (int, error) { return len(b), s.step() }
+
+func TestImageIsNeverCopiedInPart(t *testing.T) {
+	s := storeWithValues(t, Options{}, 3, imageBatch/2)
+	var image bytes.Buffer
+	require.NoError(t, WriteImage(&image, s.mem.View()))
+	for name, transfer := range map[string]func(*faultyStorage) error{
+		"write": func(f *faultyStorage) error { return WriteImage(f, s.mem.View()) },
+		"read": func(f *faultyStorage) error {
+			commit := func(*Batch) error { return f.step() }
+			return errorOf(ReadImage(bytes.NewReader(image.Bytes()), commit))
+		},
+	} {
+		for step := 1; ; step++ {
+			f := &faultyStorage{left: step}
+			err := transfer(f)
+			if f.left > 0 {
+				require.NoError(t, err, name)
+				break
+			}
+			require.ErrorIs(t, err, errDisk, "%s, step %d", name, step)
+		}
+	}
+}
+
+// A storage may commit the changes of a batch before its meta record.
+func TestImageOmitsABatchThatIsCommittedInPart(t *testing.T) {
+	s := storeWithValues(t, Options{}, 3, 1)
+	var want, got bytes.Buffer
+	require.NoError(t, WriteImage(&want, s.mem.View()))
+	s.do(put("later", "", 0), nil)
+	s.mem.Commit(&Batch{Ops: s.Take().Ops[:1]})
+	require.NoError(t, WriteImage(&got, s.mem.View()))
+	assert.Equal(t, want.Bytes(), got.Bytes())
+}

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -107,4 +108,60 @@ func TestLessorClearsCheckpoint(t *testing.T) {
 	got := l.Checkpoints(now, 10)
 	require.Len(t, got, 1)
 	assert.EqualValues(t, 3300, got[0].Remaining_TTL)
+}
+
+// A leader sleeps until Next. Each lease must then expire exactly one TTL after its last renewal,
+// and a revoked one never, because its id may be granted again.
+func TestLeasesExpireOnTime(t *testing.T) {
+	g := rand.New(rand.NewPCG(1, 2))
+	l := NewLessor(1234, []Lease{{ID: 1, TTL: 900}, {ID: 2, TTL: 900, Remaining: 1}}, 500)
+	expiry, ttls := map[LeaseID]proto.Millis{1: 901_734, 2: 2734}, map[LeaseID]int64{1: 900, 2: 900}
+	for step := 0; len(expiry) > 0; step++ {
+		now, ok := l.Next()
+		require.True(t, ok)
+		require.Less(t, step, 2000, "Next does not advance")
+		for _, id := range l.Expired(now, 100) {
+			require.Equal(t, expiry[id], now, "lease %d", id)
+			l.Revoked(id)
+			delete(expiry, id)
+		}
+		for _, c := range l.Checkpoints(now, 100) {
+			left := expiry[LeaseID(c.ID)] - now
+			require.EqualValues(t, (left+999)/1000, c.Remaining_TTL, "lease %d", c.ID)
+			l.Checkpointed(now, LeaseID(c.ID), c.Remaining_TTL)
+		}
+		for range min(4, 200-step) {
+			id := LeaseID(g.IntN(20))
+			ttl, result := l.Renew(now, id)
+			if result == HasCheckpoint {
+				l.Checkpointed(now, id, 0)
+				ttl, result = l.Renew(now, id)
+			}
+			if expiry[id] == 0 || g.IntN(4) == 0 {
+				require.Equal(t, expiry[id] == 0, result == Missing)
+				l.Revoked(id)
+				l.Checkpointed(now, id, 5) // was proposed before the revocation
+				ttl = 1 + g.Int64N(2000)
+				ttls[id] = ttl
+				l.Granted(now, id, ttl)
+			}
+			require.Equal(t, ttls[id], ttl)
+			expiry[id] = now + proto.Millis(ttl)*1000
+		}
+		for id, at := range expiry {
+			require.Greater(t, at, now, "lease %d is overdue", id)
+			require.EqualValues(t, (at-now)/1000, l.Remaining(now, id))
+		}
+	}
+	_, ok := l.Next()
+	assert.False(t, ok)
+}
+
+// Without checkpoints, a long lease would outlive its TTL at each change of leader. So it would
+// with a checkpoint after its expiry, because 0 stands for the full TTL.
+func TestCheckpointsAreDueOnlyWhileALeaseLives(t *testing.T) {
+	l := NewLessor(0, []Lease{{ID: 1, TTL: 400}}, 0)
+	at, _ := l.Next()
+	assert.Equal(t, CheckpointInterval, at)
+	assert.Empty(t, l.Checkpoints(400_000, 10))
 }

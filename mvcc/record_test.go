@@ -109,8 +109,10 @@ func TestRecordOfOtherEpoch(t *testing.T) {
 	grant := encode(t, &pb.LeaseGrantRequest{ID: 7, TTL: 60})
 	_, err = s.Apply(proto.MakeZxid(1, 1), grant)
 	require.NoError(t, err)
-	r := NewRecord(&pb.LeaseRevokeRequest{ID: 7})
-	r.Epoch = 1
+	r := NewInternalRecord(&pb.LeaseRevokeRequest{ID: 7}, 1)
+	assert.True(t, r.IsInternal())
+	assert.False(t, Record{}.IsInternal())
+	assert.False(t, Record{AuthRevision: r.AuthRevision, User: "u"}.IsInternal())
 	b, err := r.Encode()
 	require.NoError(t, err)
 	if got, err := s.Apply(proto.MakeZxid(2, 1), b); err != nil || got.Err != ErrFenced {
@@ -128,6 +130,8 @@ func TestRecordOfOtherEpoch(t *testing.T) {
 	got, err := s.Apply(proto.MakeZxid(2, 2), b)
 	require.NoError(t, err, "in its epoch")
 	assert.NoError(t, got.Err, "in its epoch")
+	_, exists := s.Lease(7)
+	assert.False(t, exists)
 }
 
 // TestEncodeErrors checks that records that cannot be applied are not encoded.

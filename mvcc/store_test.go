@@ -402,8 +402,12 @@ func TestAlarms(t *testing.T) {
 	}
 	s.do(&pb.LeaseCheckpointRequest{}, nil)
 	s.do(&pb.AuthEnableRequest{}, ErrNoAuth)
+	s.do(&pb.InternalAuthenticateRequest{}, ErrNoAuth)
+	alarm(pb.AlarmRequest_GET, 0, pb.AlarmType_CORRUPT, 3)
 	_, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
 	assert.NoError(t, err)
+	alarm(pb.AlarmRequest_DEACTIVATE, 3, pb.AlarmType_CORRUPT, 3)
+	s.do(put("a", "", 0), nil)
 }
 
 func TestQuota(t *testing.T) {
@@ -486,4 +490,48 @@ func TestAuthority(t *testing.T) {
 	assert.Equal(t, "234", string(h))
 	assert.Equal(t, []string{"user/v"}, users)
 	assert.Equal(t, size+10, s.Size())
+}
+
+// A member that has restarted must agree with the others, also on the size that the quota limits.
+// A Store that counts as empty may be replaced.
+func TestEachKindOfChangeSurvivesARestart(t *testing.T) {
+	alarm := func(a pb.AlarmRequest_AlarmAction) Message {
+		return &pb.AlarmRequest{Action: a, Alarm: pb.AlarmType_NOSPACE}
+	}
+	s := newTestStore(t, Options{})
+	check := func(isEmpty bool, what any) {
+		t.Helper()
+		want := []any{s.Digest(), s.Size(), s.Compacted(), isEmpty}
+		s.store()
+		s.open()
+		require.Equal(t, want, []any{s.Digest(), s.Size(), s.Compacted(), s.Empty()}, "%#v", what)
+	}
+	for i, r := range []Message{
+		&pb.LeaseGrantRequest{ID: 1, TTL: MaxTTL}, &pb.LeaseRevokeRequest{ID: 1},
+		alarm(pb.AlarmRequest_ACTIVATE), alarm(pb.AlarmRequest_DEACTIVATE),
+	} {
+		s.do(r, nil)
+		check(i%2 == 1, r)
+	}
+	s.SetAuth("user", []byte("hash"))
+	check(false, "a user")
+	s.RemoveAuth("user")
+	check(true, "no user")
+	for _, r := range []Message{put("a", "", 0), &pb.CompactionRequest{Revision: 2}} {
+		s.do(r, nil)
+		check(false, r)
+	}
+}
+
+// The logs are purged when these batches are durable.
+func TestForceTakeSkipsNoBatch(t *testing.T) {
+	s := newTestStore(t, Options{})
+	for i := range int64(maxAtomicOps + 1) {
+		s.do(&pb.LeaseGrantRequest{ID: i + 1, TTL: 10}, nil)
+	}
+	for b := s.ForceTake(); b != nil; b = s.ForceTake() {
+		s.mem.Commit(b)
+	}
+	s.open()
+	assert.Equal(t, maxAtomicOps+1, s.NumLeases())
 }
