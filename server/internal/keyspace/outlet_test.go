@@ -269,3 +269,20 @@ func TestDeferredRevisionThatCannotBeReadIsNotSent(t *testing.T) {
 		})
 	}
 }
+
+// The client may reuse an id while the stream still sends the responses of the old watch.
+func TestCancellationDoesNotEndALaterWatchWithTheSameID(t *testing.T) {
+	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w.Progress()
+		s.apply(t, &pb.CompactionRequest{Revision: s.put(t, testKey, 0)})
+		require.Len(t, must.Get(w.Next(ctx))(t), 1)
+		w.Cancel(7)
+		w.Create(&pb.WatchCreateRequest{Key: testKey, WatchId: 7})
+		require.True(t, must.Get(w.Next(ctx))(t)[0].Canceled)
+		require.True(t, must.Get(w.Next(ctx))(t)[0].Created)
+		s.put(t, testKey, 0)
+		require.Len(t, must.Get(w.Next(ctx))(t)[0].Events, 1)
+	})
+}

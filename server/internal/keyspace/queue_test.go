@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
@@ -33,9 +34,14 @@ func startService(t *testing.T) *Service {
 // newService is startService for a test that calls Start itself.
 func newService(t *testing.T) *Service {
 	t.Helper()
+	return newServiceWithLog(t, zaptest.NewLogger(t))
+}
+
+func newServiceWithLog(t *testing.T, log *zap.Logger) *Service {
+	t.Helper()
 	cfg := zktest.Config(t)
 	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
-	e := env.New(cfg, zaptest.NewLogger(t), nil)
+	e := env.New(cfg, log, nil)
 	store, err := storage.Open(datadir.StorageOptions(cfg, e.Log))
 	require.NoError(t, err)
 	h, err := datadir.HistoryWithKeys(cfg, store, e.Log)
