@@ -1,13 +1,16 @@
 package mvcc
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/internal/dev/must"
 )
@@ -217,4 +220,45 @@ func TestEveryReadReportsALostChange(t *testing.T) {
 			require.True(t, f.hasLost, "%s: the member would continue to serve", name)
 		}
 	}
+}
+
+func TestOpenRefusesImpossibleRecords(t *testing.T) {
+	change := func(rev int64, tombstone bool) []byte {
+		return appendChangeKey(nil, Revision{Main: rev}, tombstone)
+	}
+	kv := func(key string, created, number int64) []byte {
+		kv := mvccpb.KeyValue{Key: []byte(key), CreateRevision: created, Version: number}
+		return must.Get(kv.Marshal())(t)
+	}
+	instead := func(key, value []byte) []Op { // of the second put
+		return []Op{{Key: change(3, false), Delete: true}, {Key: key, Value: value}}
+	}
+	dashed := bytes.ReplaceAll(change(3, true), []byte("_"), []byte("-"))
+	meta := func(scheduled, finished int64) []Op {
+		return []Op{{Key: metaKey, Value: Meta{1, 4, scheduled, finished}.encode()}}
+	}
+	for name, ops := range map[string][]Op{
+		"short lease":         {{Key: leaseKey(1), Value: make([]byte, 15)}},
+		"long lease id":       {{Key: append(leaseKey(1), 0), Value: make([]byte, 16)}},
+		"short alarm":         {{Key: []byte{prefixAlarm, 1}}},
+		"wrong deletion mark": instead(append(change(3, false), 'x'), kv("a", 0, 0)),
+		"wrong separator":     instead(dashed, kv("a", 0, 0)),
+		"truncated change":    instead(change(3, false), append(kv("a", 2, 2), 0xff)),
+		"skipped version":     instead(change(3, false), kv("a", 2, 3)),
+		"wrong creation":      instead(change(3, false), kv("a", 3, 2)),
+		"new key with a past": instead(change(3, false), kv("c", 2, 2)),
+		"deletion of nothing": instead(change(3, true), kv("c", 0, 0)),
+		"future compaction":   meta(5, 5),
+		"unknown compaction":  meta(2, 3),
+	} {
+		s := newTestStore(t, Options{})
+		for _, key := range []string{"a", "a", "b"} {
+			s.do(put(key, "", 0), nil)
+		}
+		s.store()
+		s.mem.Commit(&Batch{Ops: ops})
+		assert.ErrorIs(t, errorOf(Open(s.mem, Options{})), ErrDamaged, name)
+	}
+	withoutUsers := Options{Authority: func(*Store) (Authority, error) { return nil, ErrDamaged }}
+	assert.ErrorIs(t, errorOf(Open(&Memory{}, withoutUsers)), ErrDamaged)
 }

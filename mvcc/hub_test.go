@@ -594,3 +594,24 @@ func (nopContents) Change(_, _ []byte) error      { return nil }
 func (nopContents) Lease(Lease) error             { return nil }
 func (nopContents) Alarm(*pb.AlarmMember) error   { return nil }
 func (nopContents) Auth(_ string, _ []byte) error { return nil }
+
+// Clients resume from the revision of a progress notification, and some time out without one.
+func TestOnlyIdleSyncedWatchesGetProgress(t *testing.T) {
+	h := NewHub(2)
+	for _, r := range []*pb.WatchCreateRequest{
+		{Key: []byte("idle"), ProgressNotify: true},
+		{Key: []byte("busy"), ProgressNotify: true, StartRevision: 3},
+		{Key: []byte("lagging"), ProgressNotify: true, StartRevision: 1},
+		{Key: []byte("future"), ProgressNotify: true, StartRevision: 4},
+		{Key: []byte("not requested")},
+	} {
+		h.Create(1, r)
+	}
+	events := []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("busy"), ModRevision: 3}}}
+	out, err := h.Publish(3, events, nil)
+	require.NoError(t, err)
+	require.Len(t, out, 1)
+	want := []WatchResponse{{Stream: 1, Watch: 0, Revision: 3}, {Stream: 1, Watch: 1, Revision: 3}}
+	assert.Equal(t, want[:1], h.ProgressTick())
+	assert.Equal(t, want, h.ProgressTick())
+}

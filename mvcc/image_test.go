@@ -136,3 +136,17 @@ func TestImageOmitsABatchThatIsCommittedInPart(t *testing.T) {
 	require.NoError(t, WriteImage(&got, s.mem.View()))
 	assert.Equal(t, want.Bytes(), got.Bytes())
 }
+
+func TestMalformedImageWithValidChecksumIsRefused(t *testing.T) {
+	meta := "\x01\x20z" + string(Meta{Revision: 1}.encode())
+	newer := bytes.Replace(withChecksum(nil)[:len(imageHead)+2], []byte("1"), []byte("2"), 1)
+	for name, image := range map[string][]byte{
+		"repeated key":   withChecksum([]byte("\x01\x00u\x01\x00u")),
+		"key after meta": withChecksum([]byte(meta + "\x02\x00zz")),
+		"short meta":     withChecksum([]byte("\x01\x01z1")),
+		"newer format":   binary.BigEndian.AppendUint32(newer, crc32.Checksum(newer, castagnoli)),
+	} {
+		_, err := ReadImage(bytes.NewReader(image), func(*Batch) error { return nil })
+		assert.ErrorIs(t, err, ErrDamaged, name)
+	}
+}

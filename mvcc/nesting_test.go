@@ -20,8 +20,9 @@ func nested(t testing.TB, levels int) []byte {
 	// what follows.
 	b := make([]byte, 12*levels+len(inner))
 	at := len(b) - copy(b[len(b)-len(inner):], inner)
-	for range levels {
-		for _, tag := range []byte{fieldTxn<<3 | 2, fieldSuccess<<3 | 2} {
+	for i := range levels {
+		branch := []byte{fieldSuccess, fieldFailure}[i%2]
+		for _, tag := range []byte{fieldTxn<<3 | 2, branch<<3 | 2} {
 			head := binary.AppendUvarint([]byte{tag}, uint64(len(b)-at))
 			at -= copy(b[at-len(head):], head)
 		}
@@ -33,6 +34,9 @@ func TestDecodable(t *testing.T) {
 	for levels, want := range map[int]bool{0: true, 1: true, maxNesting: true, maxNesting + 1: false, 100_000: false} {
 		b := nested(t, levels)
 		assert.Equal(t, want, Decodable(b), "%d levels", levels)
+		const unknownFields = "\x78\xff\x01" + "\x79\x00\x00\x00\x00\x00\x00\x00\xff" +
+			"\x7d\x00\x00\x00\xff"
+		assert.Equal(t, want, Decodable(append([]byte(unknownFields), b...)), "%d levels", levels)
 		if !want {
 			continue
 		}

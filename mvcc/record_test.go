@@ -2,12 +2,15 @@ package mvcc
 
 import (
 	"bytes"
+	"math"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/dev/must"
 	"zebu/proto"
 )
 
@@ -146,4 +149,25 @@ func TestEncodeErrors(t *testing.T) {
 		b, err := NewRecord(m).Encode()
 		assert.ErrorIs(t, err, ErrRecord, "%s: %x", name, b)
 	}
+}
+
+// A record that is logged but cannot be decoded would stop every member. One that is skipped would
+// be a lost write.
+func TestOnlyDecodableRecordsAreEncodedOrApplied(t *testing.T) {
+	valid := Record{KindPut, math.MaxInt32, 0, strings.Repeat("u", maxUser), put("k", "v", 0)}
+	b := must.Get(valid.Encode())(t)
+	assert.Equal(t, valid, must.Get(DecodeRecord(b))(t))
+	for i, change := range []func(*Record){
+		func(r *Record) { r.User += "u" },
+		func(r *Record) { r.Epoch = -1 },
+		func(r *Record) { r.Kind = KindDeleteRange },
+		func(r *Record) { r.Kind, r.Request = 0, &pb.RangeRequest{Key: []byte("k")} },
+	} {
+		r := valid
+		change(&r)
+		assert.ErrorIs(t, errorOf(r.Encode()), ErrRecord, "change %d", i)
+	}
+	s := newTestStore(t, Options{})
+	assert.ErrorIs(t, errorOf(s.Apply(1, b[:len(b)-1])), ErrRecord)
+	assert.Zero(t, s.Applied())
 }

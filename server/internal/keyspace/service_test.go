@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,34 @@ import (
 	"zebu/replica"
 	"zebu/server/internal/env"
 )
+
+// A backup or a learner continues with the log after the moment of its copy, however far the
+// committer is behind.
+func TestCopiesHaveExactlyTheChangesSoFar(t *testing.T) {
+	withService(t, func(t *testing.T, s *Service) {
+		for _, isTransfer := range []bool{true, false} {
+			release := s.hold(t)
+			want := s.put(t, testKey, 1)
+			time.AfterFunc(time.Second, func() {
+				s.put(t, testKey, batchBytes)
+				release()
+			})
+			var view mvcc.View
+			if isTransfer {
+				s.state.Lock()
+				transfer := s.TransferAll()
+				s.state.Unlock()
+				require.False(t, transfer.IsDone())
+				view = transfer.Take()
+				assert.True(t, transfer.IsDone())
+			} else {
+				view = must.Get(s.View(t.Context(), anyState))(t)
+			}
+			assert.Equal(t, want, must.Get(mvcc.ReadMeta(view))(t).Revision)
+			view.Close()
+		}
+	})
+}
 
 // receive returns a key space as it comes with a leader's snapshot.
 func (s *Service) receive(t *testing.T) *persist.OpenKeys {
@@ -104,6 +133,25 @@ func TestServerStopsInsteadOfSkippingLostEvents(t *testing.T) {
 	})
 }
 
+// The client must learn that it has to go elsewhere, or it would wait for events forever.
+func TestMemberWithoutKeysServesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startWithoutKeys(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w := s.OpenWatches()
+		w.Create(&pb.WatchCreateRequest{Key: testKey})
+		_, err := w.Next(ctx)
+		assert.ErrorIs(t, err, errNoKeySpace)
+		_, err = s.View(ctx, anyState)
+		assert.ErrorIs(t, err, mvcc.ErrNoLeader)
+		assert.ErrorIs(t, s.Defragment(ctx), mvcc.ErrNoLeader)
+		assert.False(t, s.Read(func(*mvcc.Store) {}))
+		assert.Nil(t, s.TransferAll())
+		assert.NoError(t, s.Sync())
+	})
+}
+
 // The logs may be purged after Sync, so it must not succeed for a corrupt storage. Badger is never
 // closed then, so its goroutines outlive the test, and must not use its clock or its log.
 func TestCorruptionStopsTheServer(t *testing.T) {
@@ -129,4 +177,42 @@ func TestCorruptionStopsTheServer(t *testing.T) {
 		require.ErrorIs(t, s.Sync(), persist.ErrSyncFailed)
 		requireFailure(persist.ErrSyncFailed)
 	}
+}
+
+func TestLastChangesAreStoredWithoutARequest(t *testing.T) {
+	withService(t, func(t *testing.T, s *Service) {
+		burst := func() int64 {
+			s.put(t, testKey, 1)
+			synctest.Wait()
+			return s.put(t, testKey, 1) // while the committer pauses
+		}
+		for range 2 {
+			last := burst()
+			time.Sleep(time.Second)
+			require.Equal(t, last, s.storedRevision(t), "after a pause")
+		}
+		last := burst()
+		s.env.Stop()
+		s.env.Wait()
+		require.NoError(t, s.Close())
+		s.current = must.Get(s.keys.OpenCurrent())(t)
+		require.Equal(t, last, s.current.Store.Revision(), "after a shutdown")
+	})
+}
+
+func TestIdleStreamGetsProgressAndItsEnd(t *testing.T) {
+	withService(t, func(t *testing.T, s *Service) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*s.env.Config.Etcd.ProgressInterval)
+		defer cancel()
+		w := s.OpenWatches()
+		w.Create(&pb.WatchCreateRequest{Key: testKey, ProgressNotify: true})
+		must.Get(w.Next(ctx))(t)
+		revision := s.put(t, []byte("other"), 1)
+		require.Equal(t, revision, must.Get(w.Next(ctx))(t)[0].Revision)
+		began := time.Now()
+		time.AfterFunc(time.Second, func() { s.EndStreams(mvcc.ErrNoLeader) })
+		_, err := w.Next(ctx)
+		assert.ErrorIs(t, err, mvcc.ErrNoLeader)
+		assert.Equal(t, time.Second, time.Since(began))
+	})
 }
