@@ -172,8 +172,8 @@ func (s *logScan) pass(rec *storage.Record) error {
 	return s.reader.Txn(rec)
 }
 
-// skipsSnapshot reports whether a snapshot has a transaction between two zxids. The zxids alone do
-// not show whether the end of an epoch is missing.
+// skipsSnapshot reports whether a snapshot may have a transaction between two zxids. The zxids
+// alone do not show whether the end of an epoch is missing.
 func (d *dataDir) skipsSnapshot(after, before proto.Zxid) bool {
 	return slices.ContainsFunc(d.snapshots, func(f file) bool {
 		if f.zxid <= after || f.zxid >= before {
@@ -183,7 +183,10 @@ func (d *dataDir) skipsSnapshot(after, before proto.Zxid) bool {
 			return true
 		}
 		last, err := d.readSnapshot(f, storage.NopBuilder{})
-		return err == nil && after < last && last < before
+		if err != nil { // it may be the only copy of some transactions, unless it was purged
+			return !errors.Is(err, fs.ErrNotExist)
+		}
+		return after < last && last < before
 	})
 }
 

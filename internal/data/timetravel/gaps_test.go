@@ -142,6 +142,8 @@ func TestEveryGapIsReported(t *testing.T) {
 		"snapshot.6>snapshot.100000000": "from(0) 1 2 3 4 5 6" + epoch1,
 		"snapshot.6>snapshot.100000000 -log.5": "from(0) 1 2 3 4 gap(4,100000001) " +
 			"from(100000000)" + epoch1,
+		"snapshot.6:node-6 snapshot.6>snapshot.100000000 -log.5": "from(0) 1 2 3 4 " +
+			"gap(4,100000001) from(100000000)" + epoch1,
 		// A log ends where the next one begins, and a transaction counts only once.
 		"log.5>log.4":                    "from(0) 1 2 3 gap(3,5) from(4) 5 6" + epoch1,
 		"log.1>log.0 log.5>log.1 -log.3": "from(4) 5 6" + epoch1,
@@ -205,6 +207,7 @@ func TestStateOfIncompleteDirectory(t *testing.T) {
 		{"snapshot.6:node-6 snapshot.4:node-4", last, "0x100000002 8000 false"},
 		{"-log.1 -log.3 snapshot.4:node-4", zxid(5), "snapshot.4: "},
 		{"-log.1 -log.3 -log.5 snapshot.6:node-6", last, "no snapshot that leads"},
+		{"-log.5 snapshot.6:node-6 snapshot.6>snapshot.100000000", last, "no snapshot that leads"},
 		// ZooKeeper's snapshots can have the effects of transactions after their names.
 		{"snapshot.4>snapshot.3", zxid(3), "0x3 3000 false"},
 		{"snapshot.4>snapshot.3 -snapshot.0 -snapshot.2", zxid(3), "no snapshot that leads"},
