@@ -41,7 +41,7 @@ func (r *recoverer) open(name string) (*candidate, error) {
 	} else if c.space, err = k.open(c.dir); err == nil {
 		c.id, c.Summary = c.space.id, Summary{c.space.Store.Applied(), c.space.Store.Empty()}
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) || vfs.IsUnreadable(err) {
+	if isLoss(err) {
 		return nil, k.lost(err)
 	}
 	if err != nil {
@@ -49,6 +49,11 @@ func (r *recoverer) open(name string) (*candidate, error) {
 	}
 	r.opened = append(r.opened, c)
 	return c, nil
+}
+
+// isLoss reports whether err is about a missing or corrupt file.
+func isLoss(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, mvcc.ErrDamaged) || vfs.IsUnreadable(err)
 }
 
 // openCurrent opens the key space that CURRENT names. It comes before the log is read, so that

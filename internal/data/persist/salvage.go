@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -33,7 +34,9 @@ func (r *recoverer) planSalvage(p plan) (plan, error) {
 		return p, r.currentErr
 	}
 	problem := *damaged
-	if err := r.surveyLoss(engine, p, &problem); err != nil {
+	if err := r.surveyLoss(engine, p, &problem); isFailedCall(err) {
+		return p, err
+	} else if err != nil {
 		r.h.log().Warn("the etcd keys cannot be salvaged", zap.Error(err))
 		return p, r.withoutSalvage(*damaged)
 	}
@@ -54,6 +57,12 @@ func (r *recoverer) planSalvage(p plan) (plan, error) {
 	}
 	p.accepted, p.salvage = &problem, engine
 	return p, nil
+}
+
+// isFailedCall reports whether err says nothing about the files, as with a lack of memory or of
+// permission. It is no reason to give up keys.
+func isFailedCall(err error) bool {
+	return errors.As(err, new(syscall.Errno)) && !isLoss(err)
 }
 
 // withoutSalvage returns the problem of keys that cannot be salvaged.
@@ -78,21 +87,27 @@ func (k *Keys) findByID(id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool {
+	var found []string
+	for _, name := range names {
 		own, err := k.readID(k.path(name))
-		return err != nil || own == "" || own != id
-	})
-	if len(names) != 1 {
-		return "", fmt.Errorf("%d directories have the id in %s", len(names), syncedName)
+		if isFailedCall(err) {
+			return "", err
+		}
+		if own != "" && own == id {
+			found = append(found, name)
+		}
 	}
-	return names[0], nil
+	if len(found) != 1 {
+		return "", fmt.Errorf("%d directories have the id in %s", len(found), syncedName)
+	}
+	return found[0], nil
 }
 
 // surveyLoss adds to a problem what a salvage would lose at most. It changes no file.
 func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) error {
 	if name, err := r.h.Keys.findByID(p.synced.name); err == nil {
 		r.currentName = name
-	} else if r.currentName == "" {
+	} else if r.currentName == "" || isFailedCall(err) {
 		return err
 	}
 	dir := r.h.Keys.path(r.currentName)

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -108,7 +109,7 @@ func (w *sweep) run(s *server, try attempt) {
 				return nil
 			}
 			last, failed = calls, call+" "+filepath.Base(path)
-			return assert.AnError
+			return fmt.Errorf("%w: %w", assert.AnError, syscall.EMFILE)
 		}
 		got, err := try(s, func(isOn bool) { isArmed = isOn })
 		if failed == "" {
@@ -146,8 +147,9 @@ func TestFailedCallInEachStart(t *testing.T) {
 	w := newSweep(writeOfKeys)
 	inDoubt := strings.NewReplacer(" lostKeys", "", " wasMember", "", " voters=1", "").Replace
 	w.mayDiffer = func(_, want, got string) bool {
-		// In doubt, a server was a member, cannot salvage its keys, and cannot rebuild them.
-		return got != want && (got == "refused" || inDoubt(got) == inDoubt(want))
+		// In doubt, a server was a member, and cannot rebuild its keys.
+		hidesLoss := strings.Contains(want, "lostKeys") && !strings.Contains(got, "lostKeys")
+		return got != want && (got == "refused" || (inDoubt(got) == inDoubt(want) && !hidesLoss))
 	}
 	for _, d := range diskStates {
 		t.Run(d.name, func(t *testing.T) {
@@ -167,10 +169,6 @@ func TestFailedCallInEachStart(t *testing.T) {
 func TestFailedCallInEachAcceptance(t *testing.T) {
 	w := newSweep(writeOfKeys)
 	for _, d := range diskStates {
-		w.mayDiffer = func(_, _, got string) bool {
-			givesUp := strings.HasPrefix(got, "keys() ") && strings.Contains(got, "lostKeys")
-			return givesUp && strings.Contains(d.name, "salvage")
-		}
 		t.Run(d.name, func(t *testing.T) { w.run(d.newServer(t), remainsFacts) })
 	}
 }
