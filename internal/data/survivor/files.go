@@ -180,11 +180,15 @@ func copyOwner(like, dir string) error {
 }
 
 // giveLockAway gives a lock that root has created to the owner of its version-2. Otherwise the
-// server could not open it.
+// server could not open it. In some containers root may not do so, and a dry run must still work.
 func giveLockAway(dir string) error {
 	owner, err := os.Stat(dir)
 	if err != nil {
 		return err
 	}
-	return giveAway(filepath.Join(dir, storage.LockName), owner)
+	err = giveAway(filepath.Join(dir, storage.LockName), owner)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return err
 }

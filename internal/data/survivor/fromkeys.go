@@ -40,9 +40,9 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 	}
 	// A link may lead to the keys, or from the server's directory to another disk.
 	for _, keys := range []string{from, resolved} {
-		server := filepath.Join(keys, "..", "..", "..")
-		if current, _ := keysIn(server).CurrentDir(); current == keys {
-			if err := inuse.Check(server); err != nil {
+		server := persist.Keys{FS: vfs.OS, Dir: filepath.Join(keys, "..", "..")}
+		if current, _ := server.CurrentDir(); current == keys {
+			if err := inuse.CheckLock(server.Dir); err != nil {
 				return err
 			}
 		}

@@ -246,11 +246,9 @@ func TestRecoverIsSkippedOnlyIfItIsDone(t *testing.T) {
 // ZooKeeper takes no lock. Only its open log shows that it runs.
 func TestCommandsRefuseARunningServer(t *testing.T) {
 	m := newMember(t, true)
-	cfg, keys := m.config(), m.dir+"/data/version-2/etcd/0"
-	create(t, keys, map[string]string{files.KeysID: "id", "../" + files.CurrentKeys: "0 0\n"})
+	cfg := m.config()
 	requireRefusals := func() {
-		fromKeys := func() error { return FromKeys(t.Context(), keys, m.dir+"/new", false) }
-		for _, command := range append(m.commands(cfg), fromKeys) {
+		for _, command := range m.commands(cfg) {
 			m.requireRefusal("stop the server first", command)
 		}
 	}
@@ -265,24 +263,25 @@ func TestCommandsRefuseARunningServer(t *testing.T) {
 }
 
 // A copy of files that are changing could lack keys.
-func TestFromKeysFindsTheRunningServerBehindLinks(t *testing.T) {
-	for link, keys := range map[string]string{"data/version-2": "etcd/0", "keys": ""} {
+func TestFromKeysRefusesARunningServer(t *testing.T) {
+	need.Unix(t, "symbolic links")
+	for _, linked := range []string{"data/version-2", "data/version-2/etcd"} {
 		m := testMember{t, t.TempDir()}
-		version := m.dir + "/data/version-2"
-		target := version + "/etcd/0"
-		if keys != "" {
-			target = t.TempDir()
+		link, keys := m.dir+"/"+linked, m.dir+"/data/version-2/etcd/0"
+		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(link), 0o700),
+			os.Symlink(t.TempDir(), link), os.Symlink(keys, m.dir+"/keys")))
+		create(t, keys, map[string]string{files.KeysID: "id", "../" + files.CurrentKeys: "0 0\n"})
+		lock := must.Get(vfs.OS.Lock(m.dir + "/data/version-2/" + storage.LockName))(t)
+		names := []string{keys}
+		if linked == "data/version-2" { // a directory etcd alone does not lead to its server
+			names = append(names, m.dir+"/keys", must.Get(filepath.EvalSymlinks(keys))(t))
 		}
-		require.NoError(t, os.Mkdir(m.dir+"/data", 0o700))
-		if err := os.Symlink(target, m.dir+"/"+link); err != nil {
-			t.Skip(err)
+		for _, name := range names {
+			err := FromKeys(t.Context(), name, m.dir+"/new", true)
+			assert.ErrorContains(t, err, "stop the server first", "%s, with the link %s", name, link)
 		}
-		create(t, version+"/etcd/0", map[string]string{files.KeysID: "id"})
-		create(t, version+"/etcd", map[string]string{files.CurrentKeys: "0 0\n"})
-		lock := must.Get(vfs.OS.Lock(version + "/" + storage.LockName))(t)
-		err := FromKeys(t.Context(), m.dir+"/"+link+"/"+keys, m.dir+"/new", false)
-		assert.ErrorContains(t, err, "stop the server first", "with the link %s", link)
 		require.NoError(t, lock.Close())
+		assert.NoError(t, FromKeys(t.Context(), keys, m.dir+"/new", true))
 	}
 }
 
