@@ -10,6 +10,7 @@ import (
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
 	"zebu/mvcc"
 	"zebu/status"
 )
@@ -46,4 +47,29 @@ func TestTimeToLiveIsRefusedLocally(t *testing.T) {
 	_, err := pb.NewLeaseClient(s.dial(t)).LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: 1})
 	assert.ErrorIs(t, err, rpctypes.ErrGRPCUserEmpty)
 	assert.Zero(t, s.node.ReadPoints())
+}
+
+// Only this error makes a client log in again. After any other, its lease would expire.
+func TestEachCallReportsAnInvalidToken(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.token = "invalid"
+		before := g.state()
+		for _, k := range callKinds {
+			if k.has(needsUser) && k.method != electionAPI+"Observe" { // which ends without one
+				assert.ErrorContains(g.t, g.callGRPC(&k), "invalid auth token", k.method)
+			}
+		}
+		assert.Equal(g.t, before, g.state())
+	})
+}
+
+// An operator must not believe that such a server is protected.
+func TestAuthCannotBeEnabledWithoutAnAuthenticator(t *testing.T) {
+	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{})
+	ctx, users := testContext(t), pb.NewAuthClient(s.dial(t))
+	_, err := users.AuthEnable(ctx, &pb.AuthEnableRequest{})
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCAuthNotEnabled)
+	_, err = users.Authenticate(ctx, &pb.AuthenticateRequest{Name: "root"})
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCAuthNotEnabled)
+	assert.False(t, must.Get(users.AuthStatus(ctx, &pb.AuthStatusRequest{}))(t).Enabled)
 }

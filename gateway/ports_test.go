@@ -1,0 +1,121 @@
+package gateway_test
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
+)
+
+func listen(t *testing.T) net.Listener {
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+// isServed reports whether a request succeeds, with TLS unless config is nil. A path below /v3/
+// gets a POST.
+func isServed(t *testing.T, l net.Listener, config *tls.Config, path string) bool {
+	url, method := "https://"+l.Addr().String()+path, http.MethodGet
+	if config == nil {
+		url = "http://" + l.Addr().String() + path
+	}
+	if strings.HasPrefix(path, "/v3/") {
+		method = http.MethodPost
+	}
+	r := must.Get(http.NewRequestWithContext(testContext(t), method, url, nil))(t)
+	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode == http.StatusOK
+}
+
+func TestEachPortAdmitsOnlyItsClients(t *testing.T) {
+	ca := newTestCA(t)
+	clients := map[string]*tls.Config{
+		"allowed":   ca.client("app"),
+		"unlisted":  ca.client("other"),
+		"anonymous": ca.client(""),
+		"foreign":   ca.client(""),
+		"TLS1.2":    ca.client("app"),
+		"plain":     nil,
+	}
+	clients["foreign"].Certificates = newTestCA(t).client("app").Certificates
+	clients["TLS1.2"].MaxVersion = tls.VersionTLS12
+	o := gateway.Options{TLS: ca.server()}
+	o.TLS.TrustedCAFile = ca.File
+	o.TLSPolicy.AllowedCNs, o.TLSPolicy.MinVersion = []string{"app"}, "TLS1.3"
+	metrics := func(s *gateway.Server, l net.Listener) error { return s.ServeMetrics(l, true) }
+	for name, c := range map[string]struct {
+		serve              func(*gateway.Server, net.Listener) error
+		metricsClientCerts bool
+		admitted           string
+	}{
+		"TLS":                       {(*gateway.Server).Serve, false, "allowed"},
+		"TLS or plain text":         {(*gateway.Server).ServeBoth, false, "allowed plain"},
+		"plain text":                {(*gateway.Server).ServePlain, false, "plain"},
+		"metrics with certificates": {metrics, true, "allowed"},
+		"metrics":                   {metrics, false, "allowed unlisted anonymous foreign"},
+	} {
+		o.Restrictions.MetricsClientCerts = c.metricsClientCerts
+		s, l := startInside(t, newNode(t, gatewaytest.Options{}), o), listen(t)
+		go func() { _ = c.serve(s.Server, l) }() // returns when the server stops
+		for client, config := range clients {
+			want := slices.Contains(strings.Fields(c.admitted), client)
+			assert.Equal(t, want, isServed(t, l, config, "/livez"), "%s: client %s", name, client)
+		}
+		assert.Equal(t, !strings.HasPrefix(name, "metrics"),
+			isServed(t, l, clients[strings.Fields(c.admitted)[0]], "/v3/lease/leases"),
+			"%s: the API", name)
+	}
+}
+
+// Without a file of authorities, the clients need a certificate that the system trusts.
+func TestClientCertAuthAloneRequiresCertificates(t *testing.T) {
+	ca := newTestCA(t)
+	for _, required := range []bool{false, true} {
+		o := gateway.Options{TLS: ca.server()}
+		o.TLS.ClientCertAuth = required
+		s, l := startInside(t, newNode(t, gatewaytest.Options{}), o), listen(t)
+		go func() { _ = s.Serve(l) }() // returns when the server stops
+		assert.Equal(t, !required, isServed(t, l, ca.client(""), "/livez"))
+	}
+}
+
+// An operator may open the port for HTTP to a network that must not reach the keys.
+func TestPortsServeOnlyTheirProtocols(t *testing.T) {
+	ca := newTestCA(t)
+	for _, config := range []*tls.Config{nil, ca.client("", "http/1.1")} {
+		forGRPC, forHTTP := listen(t), listen(t)
+		o := gateway.Options{}
+		o.Restrictions.HTTPOnly, o.Restrictions.NoJSON = []net.Addr{forHTTP.Addr()}, true
+		if config != nil {
+			o.TLS = ca.server()
+		}
+		s := startInside(t, newNode(t, gatewaytest.Options{}), o)
+		for _, l := range []net.Listener{forGRPC, forHTTP} {
+			go func() { _ = s.Serve(l) }() // returns when the server stops
+			port := &server{addr: l.Addr().String()}
+			conn := port.dial(t)
+			if config != nil {
+				conn = port.dialTLS(t, config)
+			}
+			_, err := pb.NewKVClient(conn).Range(testContext(t), prefixOf("k"))
+			assert.Equal(t, l == forGRPC, err == nil, "gRPC: %v", err)
+			assert.Equal(t, l == forHTTP, isServed(t, l, config, "/livez"), "a probe")
+			assert.False(t, isServed(t, l, config, "/v3/lease/leases"), "JSON")
+		}
+	}
+}
