@@ -249,13 +249,14 @@ func TestFailedMaintenanceIsReported(t *testing.T) {
 	}
 }
 
-func TestInvalidRequestChangesNothing(t *testing.T) {
+// A password that cannot be hashed would stay in the log as plain text.
+func TestInvalidRequestIsNotProposed(t *testing.T) {
 	txn := func(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Success: ops} }
 	keyless := &pb.DeleteRangeRequest{RangeEnd: []byte{0}} // it would delete all keys
 	removal := &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: keyless}
 	tooLong := &pb.AuthUserAddRequest{Name: "u", Password: strings.Repeat("p", 73)}
 	withRig(t, func(g *rig) {
-		before := g.state()
+		g.node.sent.Store(0)
 		for _, k := range []callKind{
 			{method: kvAPI + "DeleteRange", request: keyless},
 			{method: kvAPI + "Range", request: &pb.RangeRequest{RangeEnd: []byte{0}}},
@@ -265,7 +266,23 @@ func TestInvalidRequestChangesNothing(t *testing.T) {
 			{method: authAPI + "UserAdd", request: tooLong},
 		} {
 			assert.Error(g.t, g.callGRPC(&k), "%s {%v}", k.method, k.request)
-			assert.Equal(g.t, before, g.state(), "%s {%v}", k.method, k.request)
+			assert.Zero(g.t, g.node.sent.Load(), "%s {%v}", k.method, k.request)
 		}
+	})
+}
+
+func TestSnapshotFailsIfAChunkGetsNoMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, size = 1 << 20, 1 << 19
+		s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{
+			MaxUnread: limit,
+			SnapshotFile: func(_ mvcc.View, send func(io.Reader, int64) error) error {
+				return send(strings.NewReader(strings.Repeat("s", size)), size)
+			},
+		})
+		defer s.OccupyMemory(limit)()
+		time.AfterFunc(time.Second, s.RefuseWaiting)
+		err := call{maintenanceAPI + "Snapshot", &pb.SnapshotRequest{}}.run(t, s.dial(t))
+		assert.ErrorContains(t, err, "too many requests")
 	})
 }

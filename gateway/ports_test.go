@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 
 	"zebu/gateway"
 	"zebu/gateway/gatewaytest"
@@ -57,29 +58,41 @@ func TestEachPortAdmitsOnlyItsClients(t *testing.T) {
 	o := gateway.Options{TLS: ca.server()}
 	o.TLS.TrustedCAFile = ca.File
 	o.TLSPolicy.AllowedCNs, o.TLSPolicy.MinVersion = []string{"app"}, "TLS1.3"
-	metrics := func(s *gateway.Server, l net.Listener) error { return s.ServeMetrics(l, true) }
-	for name, c := range map[string]struct {
-		serve              func(*gateway.Server, net.Listener) error
-		metricsClientCerts bool
-		admitted           string
-	}{
-		"TLS":                       {(*gateway.Server).Serve, false, "allowed"},
-		"TLS or plain text":         {(*gateway.Server).ServeBoth, false, "allowed plain"},
-		"plain text":                {(*gateway.Server).ServePlain, false, "plain"},
-		"metrics with certificates": {metrics, true, "allowed"},
-		"metrics":                   {metrics, false, "allowed unlisted anonymous foreign"},
-	} {
-		o.Restrictions.MetricsClientCerts = c.metricsClientCerts
-		s, l := startInside(t, newNode(t, gatewaytest.Options{}), o), listen(t)
-		go func() { _ = c.serve(s.Server, l) }() // returns when the server stops
-		for client, config := range clients {
-			want := slices.Contains(strings.Fields(c.admitted), client)
-			assert.Equal(t, want, isServed(t, l, config, "/livez"), "%s: client %s", name, client)
-		}
-		assert.Equal(t, !strings.HasPrefix(name, "metrics"),
-			isServed(t, l, clients[strings.Fields(c.admitted)[0]], "/v3/lease/leases"),
-			"%s: the API", name)
+	open := startInside(t, newNode(t, gatewaytest.Options{}), o).Server
+	o.Restrictions.MetricsClientCerts = true
+	strict := startInside(t, newNode(t, gatewaytest.Options{}), o).Server
+	metricsOf := func(s *gateway.Server) func(net.Listener) error {
+		return func(l net.Listener) error { return s.ServeMetrics(l, true) }
 	}
+	for _, c := range []struct {
+		name     string
+		serve    func(net.Listener) error
+		admitted []string
+	}{
+		// The port for metrics comes first, because its use must not affect the others.
+		{"metrics", metricsOf(open), []string{"allowed", "unlisted", "anonymous", "foreign"}},
+		{"metrics with certificates", metricsOf(strict), []string{"allowed"}},
+		{"TLS", open.Serve, []string{"allowed"}},
+		{"TLS or plain text", open.ServeBoth, []string{"allowed", "plain"}},
+		{"plain text", open.ServePlain, []string{"plain"}},
+	} {
+		l := listen(t)
+		go func() { _ = c.serve(l) }() // returns when the server stops
+		for client, config := range clients {
+			assert.Equal(t, slices.Contains(c.admitted, client), isServed(t, l, config, "/livez"),
+				"%s: client %s", c.name, client)
+		}
+		assert.Equal(t, !strings.HasPrefix(c.name, "metrics"),
+			isServed(t, l, clients[c.admitted[0]], "/v3/lease/leases"), "%s: the API", c.name)
+	}
+}
+
+func TestUnusableCertificateDoesNotFallBackToPlainText(t *testing.T) {
+	o := gateway.Options{Node: newNode(t, gatewaytest.Options{}), Log: zap.NewNop()}
+	o.TLS = newTestCA(t).server()
+	o.TLS.KeyFile += ".missing"
+	var fault *gateway.TLSError
+	assert.ErrorAs(t, errorOf(gateway.New(o)), &fault)
 }
 
 // Without a file of authorities, the clients need a certificate that the system trusts.

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestHostWhitelist(t *testing.T) {
@@ -26,10 +28,12 @@ func TestHostWhitelist(t *testing.T) {
 			request.TLS = &tls.ConnectionState{}
 		}
 		r := Restrictions{Hosts: []string{tt.allowed}}
-		serve := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+		served := false
+		serve := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served = true })
 		r.checkHost(serve).ServeHTTP(answer, request)
 		if answer.Code != tt.want {
 			t.Errorf("%+v: got the status %d, want %d", tt, answer.Code, tt.want)
 		}
+		assert.Equal(t, tt.want == http.StatusOK, served, "%+v", tt)
 	}
 }

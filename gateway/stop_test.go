@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"bytes"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,5 +54,18 @@ func TestLockWithoutMemoryForItsResponseHasAnUnknownResult(t *testing.T) {
 		_, err := lockpb.NewLockClient(s.dial(t)).Lock(t.Context(), lock)
 		assert.ErrorIs(t, err, rpctypes.ErrGRPCTimeout)
 		assert.EqualValues(t, 1, countKeys(t, s.node))
+	})
+}
+
+// A stream that ended without an error would pass for the whole range.
+func TestStopFailsAnUnfinishedRangeStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := gateway.Options{MaxRequestBytes: 1 << 10}
+		s := startInside(t, newNode(t, gatewaytest.Options{}), o)
+		s.fill(t, "k", 100, 10_000)
+		stream := must.Get(open(t.Context(), s.dialSlow(t, slowRate), "KV/RangeStream",
+			prefixOf("k")))(t)
+		time.AfterFunc(time.Second, func() { s.Stop(t.Context()) })
+		assert.ErrorIs(t, receive(stream, math.MaxInt), rpctypes.ErrGRPCStopped)
 	})
 }

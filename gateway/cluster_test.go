@@ -1,0 +1,34 @@
+package gateway_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/gateway"
+	"zebu/gateway/gatewaytest"
+	"zebu/internal/dev/must"
+	"zebu/quorum"
+)
+
+// laggingNode learns at a read point that server 3 has joined.
+type laggingNode struct{ *gatewaytest.Node }
+
+func (n laggingNode) ReadPoint(ctx context.Context) error {
+	return errorOf(n.Reconfigure(ctx, "server.3=192.0.2.3:2888:3888;2181", ""))
+}
+
+// An empty server in the place of a voter could help to elect a leader that lacks writes.
+func TestMemberChangesReplaceNoVoter(t *testing.T) {
+	config := must.Get(quorum.ParseConfig(twoMembers + "version=0"))(t)
+	node := laggingNode{newNode(t, gatewaytest.Options{Config: config})}
+	c, ctx := startInside(t, node, gateway.Options{}).client(t), testContext(t)
+	added := must.Get(c.MemberAdd(ctx, []string{"http://192.0.2.4:2888"}))(t)
+	assert.EqualValues(t, 4, added.Member.ID)
+	assert.ErrorIs(t, errorOf(c.MemberUpdate(ctx, 4, []string{"http://192.0.2.3:2888"})),
+		rpctypes.ErrPeerURLExist)
+	assert.ErrorIs(t, errorOf(c.MemberUpdate(ctx, 5, []string{"http://192.0.2.5:2888"})),
+		rpctypes.ErrMemberNotFound)
+}
