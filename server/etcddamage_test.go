@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"zebu/internal/data/backup"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 )
@@ -25,6 +26,8 @@ func TestDamagedValueStopsServer(t *testing.T) {
 	require.NoError(t, err)
 	const name = "000001.segment"
 	assert.NoError(t, os.WriteFile(filepath.Join(EtcdDir(cfg), name), make([]byte, 2000), 0))
+	saved := fetch(t.Context(), s.SendSnapshot, requestAfter(backup.HistoryPoint{}))
+	assert.ErrorIs(t, saved.err, mvcc.ErrDamaged, "backup")
 	assert.ErrorIs(t, mvcc.WriteImage(io.Discard, v), mvcc.ErrDamaged, "image")
 	v.Close()
 	stopped := failed()
