@@ -30,9 +30,15 @@ import (
 // end of Run and returns its error.
 func startFaulty(t *testing.T, cfg *conf.Config, fault func(op vfs.Op, name string) *vfs.Fault) (s *Server, failed func() error) {
 	t.Helper()
+	return startFailing(t, cfg, vfs.NewFaulty(vfs.OS, fault))
+}
+
+// startFailing is startFaulty with any file system.
+func startFailing(t *testing.T, cfg *conf.Config, fsys vfs.FS) (s *Server, failed func() error) {
+	t.Helper()
 	// After a failed sync Badger stays open, and writes a debug line each minute.
 	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
-	s, err := New(Options{Config: cfg, Log: log, FS: vfs.NewFaulty(vfs.OS, fault)})
+	s, err := New(Options{Config: cfg, Log: log, FS: fsys})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -258,6 +258,9 @@ func TestKeysThatTheLeaderLacks(t *testing.T) {
 			if kept, err := c.s.snapshots.history.Keys.ReplacedDirs(); len(kept) != 1 {
 				t.Errorf("got the old keys %v (%v), want one directory", kept, err)
 			}
+			logged := c.s.store.Log().Last()
+			c.put("later")
+			wait.Until(t, "a logged put", func() bool { return c.s.store.Log().Last() > logged })
 		})
 	}
 }
