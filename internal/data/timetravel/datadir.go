@@ -90,10 +90,11 @@ func (d *dataDir) Read(ctx context.Context, r Reader) error {
 			return err
 		}
 	}
-	if s.damage != nil || d.skipsSnapshot(s.last, limit) {
-		return r.Gap(Gap{After: s.last, Damage: s.damage})
+	isGap := s.damage != nil || s.skipsSnapshot(limit)
+	if err := ctx.Err(); err != nil || !isGap {
+		return err
 	}
-	return nil
+	return r.Gap(Gap{After: s.last, Damage: s.damage})
 }
 
 // logScan is one pass over the logs.
@@ -101,7 +102,7 @@ type logScan struct {
 	dir     *dataDir
 	reader  Reader
 	last    proto.Zxid // 0 before the first transaction
-	damage  error      // why the last log has ended early
+	damage  error      // why transactions after last may be missing
 	skipped bool       // transactions after last were left out
 }
 
@@ -149,7 +150,7 @@ func (s *logScan) pass(rec *storage.Record) error {
 	z := rec.Header.Zxid
 	gap := s.damage != nil || (s.skipped && s.last != 0)
 	if s.last != 0 && z != s.last+1 {
-		gap = gap || !storage.Follows(s.last, z) || s.dir.skipsSnapshot(s.last, z)
+		gap = gap || !storage.Follows(s.last, z) || s.skipsSnapshot(z)
 	}
 	s.skipped = (gap || s.last == 0) && !s.dir.mayBeginRun(z)
 	if s.skipped {
@@ -172,21 +173,22 @@ func (s *logScan) pass(rec *storage.Record) error {
 	return s.reader.Txn(rec)
 }
 
-// skipsSnapshot reports whether a snapshot may have a transaction between two zxids. The zxids
-// alone do not show whether the end of an epoch is missing.
-func (d *dataDir) skipsSnapshot(after, before proto.Zxid) bool {
-	return slices.ContainsFunc(d.snapshots, func(f file) bool {
-		if f.zxid <= after || f.zxid >= before {
+// skipsSnapshot reports whether a snapshot may have a transaction between the last one and before.
+// The zxids alone do not show whether the end of an epoch is missing.
+func (s *logScan) skipsSnapshot(before proto.Zxid) bool {
+	return slices.ContainsFunc(s.dir.snapshots, func(f file) bool {
+		if f.zxid <= s.last || f.zxid >= before {
 			return false
 		}
 		if f.zxid.Counter() != 0 {
 			return true
 		}
-		last, err := d.readSnapshot(f, storage.NopBuilder{})
-		if err != nil { // it may be the only copy of some transactions, unless it was purged
-			return !errors.Is(err, fs.ErrNotExist)
+		last, err := s.dir.readSnapshot(f, storage.NopBuilder{})
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may have purged it
+			s.damage = err
+			return true
 		}
-		return after < last && last < before
+		return s.last < last && last < before
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,13 +144,29 @@ func TestEveryGapIsReported(t *testing.T) {
 		"snapshot.6>snapshot.100000000 -log.5": "from(0) 1 2 3 4 gap(4,100000001) " +
 			"from(100000000)" + epoch1,
 		"snapshot.6:node-6 snapshot.6>snapshot.100000000 -log.5": "from(0) 1 2 3 4 " +
-			"gap(4,100000001) from(100000000)" + epoch1,
+			"corrupt(4,100000001) from(100000000)" + epoch1,
 		// A log ends where the next one begins, and a transaction counts only once.
 		"log.5>log.4":                    "from(0) 1 2 3 gap(3,5) from(4) 5 6" + epoch1,
 		"log.1>log.0 log.5>log.1 -log.3": "from(4) 5 6" + epoch1,
 	} {
 		expectTrace(t, open(t, h.write(t, changes), ""), want, changes)
 	}
+}
+
+func TestCancelledReadOfASnapshotIsNoGap(t *testing.T) {
+	dir := newHistory(t).write(t, "snapshot.6>snapshot.100000000 -log.100000001")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var r tracer
+	pace := func() error {
+		if slices.Contains(r.calls, "6") {
+			cancel()
+		}
+		return ctx.Err()
+	}
+	source := must.Get(timetravel.OpenLive(dir, "", timetravel.Live{Pace: pace}))(t)
+	assert.ErrorIs(t, source.Read(ctx, &r), context.Canceled)
+	assert.Equal(t, "from(0) 1 2 3 4 5 6", strings.Join(r.calls, " "))
 }
 
 func TestLogThatCannotBeReadIsAnError(t *testing.T) {
