@@ -25,7 +25,7 @@ type state struct {
 
 // guardName is the file that is locked while the directory is open. Badger's own lock comes too
 // late: it does not cover the preparation of the directory.
-const guardName = "GUARD"
+const guardName = files.KeysLock
 
 const (
 	stateName  = files.KeysState

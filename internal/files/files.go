@@ -52,6 +52,7 @@ const (
 	CurrentKeys = "CURRENT"
 	NextKeys    = "NEXT"
 	KeysID      = "ID"
+	KeysLock    = "GUARD"
 	KeysDiffer  = "DIFFERS"
 	KeysState   = "STATE"
 	KeysSuspect = "SUSPECT"

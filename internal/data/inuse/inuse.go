@@ -43,22 +43,21 @@ func Check(dirs ...string) error {
 // CheckLocks is the part of [Check] that finds zebu. Its error wraps [vfs.ErrLocked].
 func CheckLocks(dirs ...string) error {
 	for _, dir := range dirs {
-		if err := CheckLock(filepath.Join(dir, versionDir)); err != nil {
+		if err := CheckLock(filepath.Join(dir, versionDir, storage.LockName)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// CheckLock is [CheckLocks] for one version-2, which can have another name behind a link.
-func CheckLock(version string) error {
-	path := filepath.Join(version, storage.LockName)
+// CheckLock is [CheckLocks] for one lock file, which need not exist.
+func CheckLock(path string) error {
 	if _, err := os.Stat(path); err != nil {
 		return nil // Lock would create it
 	}
 	lock, err := vfs.OS.Lock(path)
 	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("data directory %s: %w: stop the server first", version, err)
+		return fmt.Errorf("data directory %s: %w: stop the server first", filepath.Dir(path), err)
 	}
 	if err == nil {
 		_ = lock.Close()

@@ -34,17 +34,14 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 	case strings.HasPrefix(dataDir, from+string(filepath.Separator)):
 		return fmt.Errorf("%s is inside the keys; name another directory", dataDir)
 	}
-	resolved, err := filepath.EvalSymlinks(from)
-	if err != nil {
+	if err := inuse.CheckLock(filepath.Join(from, files.KeysLock)); err != nil {
 		return err
 	}
-	// A link may lead to the keys, or from the server's directory to another disk.
-	for _, keys := range []string{from, resolved} {
-		server := persist.Keys{FS: vfs.OS, Dir: filepath.Join(keys, "..", "..")}
-		if current, _ := server.CurrentDir(); current == keys {
-			if err := inuse.CheckLock(server.Dir); err != nil {
-				return err
-			}
+	// The server's open log also shows where no lock can be tried, as on a read-only mount.
+	server := filepath.Join(from, "..", "..", "..")
+	if current, _ := keysIn(server).CurrentDir(); current == from {
+		if err := inuse.Check(server); err != nil {
+			return err
 		}
 	}
 	if dryRun {

@@ -246,9 +246,11 @@ func TestRecoverIsSkippedOnlyIfItIsDone(t *testing.T) {
 // ZooKeeper takes no lock. Only its open log shows that it runs.
 func TestCommandsRefuseARunningServer(t *testing.T) {
 	m := newMember(t, true)
-	cfg := m.config()
+	cfg, keys := m.config(), m.dir+"/data/version-2/etcd/0"
+	create(t, keys, map[string]string{files.KeysID: "id", "../" + files.CurrentKeys: "0 0\n"})
 	requireRefusals := func() {
-		for _, command := range m.commands(cfg) {
+		fromKeys := func() error { return FromKeys(t.Context(), keys, m.dir+"/new", false) }
+		for _, command := range append(m.commands(cfg), fromKeys) {
 			m.requireRefusal("stop the server first", command)
 		}
 	}
@@ -263,26 +265,16 @@ func TestCommandsRefuseARunningServer(t *testing.T) {
 }
 
 // A copy of files that are changing could lack keys.
-func TestFromKeysRefusesARunningServer(t *testing.T) {
+func TestFromKeysRefusesOpenKeys(t *testing.T) {
 	need.Unix(t, "symbolic links")
-	for _, linked := range []string{"data/version-2", "data/version-2/etcd"} {
-		m := testMember{t, t.TempDir()}
-		link, keys := m.dir+"/"+linked, m.dir+"/data/version-2/etcd/0"
-		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(link), 0o700),
-			os.Symlink(t.TempDir(), link), os.Symlink(keys, m.dir+"/keys")))
-		create(t, keys, map[string]string{files.KeysID: "id", "../" + files.CurrentKeys: "0 0\n"})
-		lock := must.Get(vfs.OS.Lock(m.dir + "/data/version-2/" + storage.LockName))(t)
-		names := []string{keys}
-		if linked == "data/version-2" { // a directory etcd alone does not lead to its server
-			names = append(names, m.dir+"/keys", must.Get(filepath.EvalSymlinks(keys))(t))
-		}
-		for _, name := range names {
-			err := FromKeys(t.Context(), name, m.dir+"/new", true)
-			assert.ErrorContains(t, err, "stop the server first", "%s, with the link %s", name, link)
-		}
-		require.NoError(t, lock.Close())
-		assert.NoError(t, FromKeys(t.Context(), keys, m.dir+"/new", true))
+	dir := t.TempDir()
+	keys := must.Get(keysIn(dir+"/data").Create(0, nil))(t)
+	require.NoError(t, os.Symlink(keys.Dir, dir+"/link"))
+	for _, name := range []string{keys.Dir, dir + "/link"} {
+		assert.ErrorContains(t, FromKeys(t.Context(), name, dir+"/new", true), "stop the server first")
 	}
+	require.NoError(t, keys.Close())
+	assert.NoError(t, FromKeys(t.Context(), dir+"/link", dir+"/new", true))
 }
 
 func TestCommandsRefuseWithoutTheLock(t *testing.T) {
