@@ -92,7 +92,7 @@ func zxidText(z proto.Zxid) string {
 
 func (o *output) damageError() error {
 	if o.damaged {
-		return errors.New("a log is corrupt, so the output is incomplete")
+		return errors.New("a log or snapshot is corrupt, so the output may be incomplete")
 	}
 	return nil
 }

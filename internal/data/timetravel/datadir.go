@@ -125,7 +125,7 @@ func (s *logScan) readLog(ctx context.Context, path string, end proto.Zxid) erro
 		case rec.Header.Zxid >= end:
 			return nil
 		case rec.Header.Zxid > s.last:
-			if err := s.pass(&rec); err != nil {
+			if err := s.pass(ctx, &rec); err != nil {
 				return err
 			}
 		}
@@ -143,7 +143,7 @@ func (s *logScan) noteDamage(err error) error {
 }
 
 // pass passes a transaction to the reader, and before it the gap that it follows.
-func (s *logScan) pass(rec *storage.Record) error {
+func (s *logScan) pass(ctx context.Context, rec *storage.Record) error {
 	if err := s.dir.live.pace(); err != nil {
 		return err
 	}
@@ -151,6 +151,9 @@ func (s *logScan) pass(rec *storage.Record) error {
 	gap := s.damage != nil || (s.skipped && s.last != 0)
 	if s.last != 0 && z != s.last+1 {
 		gap = gap || !storage.Follows(s.last, z) || s.skipsSnapshot(z)
+	}
+	if err := ctx.Err(); err != nil { // a cancelled read of a snapshot is no gap
+		return err
 	}
 	s.skipped = (gap || s.last == 0) && !s.dir.mayBeginRun(z)
 	if s.skipped {
@@ -184,7 +187,10 @@ func (s *logScan) skipsSnapshot(before proto.Zxid) bool {
 			return true
 		}
 		last, err := s.dir.readSnapshot(f, storage.NopBuilder{})
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may have purged it
+		if errors.Is(err, fs.ErrNotExist) {
+			return false // the server has purged it meanwhile
+		}
+		if err != nil {
 			s.damage = err
 			return true
 		}

@@ -154,19 +154,35 @@ func TestEveryGapIsReported(t *testing.T) {
 }
 
 func TestCancelledReadOfASnapshotIsNoGap(t *testing.T) {
-	dir := newHistory(t).write(t, "snapshot.6>snapshot.100000000 -log.100000001")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var r tracer
-	pace := func() error {
-		if slices.Contains(r.calls, "6") {
+	for _, later := range []string{"", "-log.100000001"} {
+		for allowed := range 2 { // calls of Pace after the last transaction of the epoch
+			dir := newHistory(t).write(t, "snapshot.6>snapshot.100000000 "+later)
+			ctx, cancel := context.WithCancel(t.Context())
+			var r tracer
+			pace := func() error {
+				if slices.Contains(r.calls, "6") {
+					if allowed--; allowed == -1 {
+						cancel()
+						return ctx.Err() // only once, as in a server
+					}
+				}
+				return nil
+			}
+			source := must.Get(timetravel.OpenLive(dir, "", timetravel.Live{Pace: pace}))(t)
+			assert.ErrorIs(t, source.Read(ctx, &r), context.Canceled)
+			assert.Equal(t, "from(0) 1 2 3 4 5 6", strings.Join(r.calls, " "))
 			cancel()
 		}
-		return ctx.Err()
 	}
-	source := must.Get(timetravel.OpenLive(dir, "", timetravel.Live{Pace: pace}))(t)
-	assert.ErrorIs(t, source.Read(ctx, &r), context.Canceled)
-	assert.Equal(t, "from(0) 1 2 3 4 5 6", strings.Join(r.calls, " "))
+}
+
+func TestSnapshotThatIsPurgedMeanwhileIsNoGap(t *testing.T) {
+	dir := newHistory(t).write(t, "snapshot.6>snapshot.100000000")
+	source := must.Get(timetravel.OpenLive(dir, "", timetravel.Live{}))(t)
+	require.NoError(t, os.Remove(filepath.Join(dir, "snapshot.100000000")))
+	var r tracer
+	require.NoError(t, source.Read(t.Context(), &r))
+	assert.Equal(t, "from(0) 1 2 3 4 5 6 100000001 100000002", strings.Join(r.calls, " "))
 }
 
 func TestLogThatCannotBeReadIsAnError(t *testing.T) {
