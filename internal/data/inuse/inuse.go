@@ -13,9 +13,7 @@
 package inuse
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -52,15 +50,8 @@ func CheckLocks(dirs ...string) error {
 
 // CheckLock is [CheckLocks] for one lock file, which need not exist.
 func CheckLock(path string) error {
-	if _, err := os.Stat(path); err != nil {
-		return nil // Lock would create it
-	}
-	lock, err := vfs.OS.Lock(path)
-	if errors.Is(err, vfs.ErrLocked) {
+	if err := vfs.CheckUnlocked(path); err != nil {
 		return fmt.Errorf("data directory %s: %w: stop the server first", filepath.Dir(path), err)
-	}
-	if err == nil {
-		_ = lock.Close()
 	}
 	return nil
 }

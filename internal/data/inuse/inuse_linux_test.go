@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"zebu/internal/dev/must"
+	"zebu/internal/sys/vfs"
 )
 
 func TestOpenLog(t *testing.T) {
@@ -139,4 +140,15 @@ func TestZooKeeperIsFoundByItsConfiguration(t *testing.T) {
 	assert.Equal(t, pid, found.PID)
 	assert.Equal(t, []string{"from=environment", "from=argument"}, found.Define)
 	assert.Nil(t, FindZooKeeper(dir+"/other.cfg"))
+}
+
+func TestLockIsFoundWithoutWriteAccess(t *testing.T) {
+	lock := must.Get(vfs.OS.Lock(filepath.Join(t.TempDir(), "lock")))(t).(*os.File)
+	defer lock.Close()
+	require.NoError(t, lock.Chmod(0o444))
+	runtime.LockOSThread()   // the thread ends with the test
+	_ = unix.Setfsuid(65534) // root could write anyway
+	defer func() { _ = unix.Setfsuid(os.Geteuid()) }()
+	// The other user may not enter the temporary directory.
+	assert.ErrorIs(t, CheckLock(fmt.Sprint("/proc/thread-self/fd/", lock.Fd())), vfs.ErrLocked)
 }

@@ -7,4 +7,6 @@ import (
 	"os"
 )
 
-func flock(*os.File) error { return os.NewSyscallError("flock", errors.ErrUnsupported) }
+const sharedLock, exclusiveLock = 0, 1
+
+func flock(*os.File, int) error { return os.NewSyscallError("flock", errors.ErrUnsupported) }

@@ -9,8 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func flock(f *os.File) error {
-	err := retry(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
+const sharedLock, exclusiveLock = unix.LOCK_SH, unix.LOCK_EX
+
+func flock(f *os.File, mode int) error {
+	err := retry(func() error { return unix.Flock(int(f.Fd()), mode|unix.LOCK_NB) })
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return ErrLocked
 	}

@@ -134,12 +134,30 @@ func (s osFS) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := flock(f); isUnsupported(err) {
+	if err := flock(f, exclusiveLock); isUnsupported(err) {
 		return &NoLock{f, err}, nil
 	} else if err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", name, err), f.Close())
 	}
 	return f, nil
+}
+
+// CheckUnlocked returns an error that wraps [ErrLocked] if a file is known to be locked. It needs
+// only read access, and the file need not exist.
+func CheckUnlocked(name string) error {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return nil // opening a named pipe would block
+	}
+	f, err := openFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	// NFS grants an exclusive lock only to a writer.
+	if err := flock(f, sharedLock); errors.Is(err, ErrLocked) {
+		return fmt.Errorf("lock %s: %w", name, err)
+	}
+	return nil
 }
 
 func (f *osFile) Size() (int64, error) {
