@@ -31,13 +31,13 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 		return fmt.Errorf("%s has no etcd keys; name a directory in version-2/etcd", from)
 	case isPresent(dataDir):
 		return fmt.Errorf("%s: %w; name a directory that does not exist", dataDir, fs.ErrExist)
-	case strings.HasPrefix(dataDir, from+string(filepath.Separator)):
+	case isInside(dataDir, from):
 		return fmt.Errorf("%s is inside the keys; name another directory", dataDir)
 	}
 	if err := inuse.CheckLock(filepath.Join(from, files.KeysLock)); err != nil {
 		return err
 	}
-	// The server's open log also shows where no lock can be tried, as on a read-only mount.
+	// The server's open log also shows where the file system has no locks.
 	server := filepath.Join(from, "..", "..", "..")
 	if current, _ := keysIn(server).CurrentDir(); current == from {
 		if err := inuse.Check(server); err != nil {
@@ -48,6 +48,17 @@ func FromKeys(ctx context.Context, from, dataDir string, dryRun bool) error {
 		return nil
 	}
 	return adoptKeys(ctx, from, dataDir)
+}
+
+// isInside reports whether path, which need not exist, is in dir after links are followed.
+func isInside(path, dir string) bool {
+	const separator = string(filepath.Separator)
+	for !isPresent(path) && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	path, _ = filepath.EvalSymlinks(path)
+	dir, err := filepath.EvalSymlinks(dir)
+	return err == nil && strings.HasPrefix(path+separator, dir+separator)
 }
 
 // adoptKeys gives the directory its name last, so that an incomplete one is never used.

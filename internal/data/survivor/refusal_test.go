@@ -277,6 +277,17 @@ func TestFromKeysRefusesOpenKeys(t *testing.T) {
 	assert.NoError(t, FromKeys(t.Context(), dir+"/link", dir+"/new", true))
 }
 
+func TestFromKeysWritesNothingIntoTheKeys(t *testing.T) {
+	need.Unix(t, "symbolic links")
+	keys, link := t.TempDir()+"/keys", t.TempDir()+"/link"
+	create(t, keys, map[string]string{files.KeysID: "id"})
+	require.NoError(t, os.Symlink(keys, link))
+	for from, to := range map[string]string{link: keys + "/new", keys: link + "/a/new"} {
+		assert.ErrorContains(t, FromKeys(t.Context(), from, to, true), "is inside the keys")
+	}
+	assert.NoError(t, FromKeys(t.Context(), link, keys+"2/new", true))
+}
+
 func TestCommandsRefuseWithoutTheLock(t *testing.T) {
 	m := newMember(t, true)
 	const lock = "log/version-2/" + storage.LockName
