@@ -161,7 +161,8 @@ func TestCancelledReadOfASnapshotIsNoGap(t *testing.T) {
 			var r tracer
 			pace := func() error {
 				if slices.Contains(r.calls, "6") {
-					if allowed--; allowed == -1 {
+					allowed--
+					if allowed == -1 {
 						cancel()
 						return ctx.Err() // only once, as in a server
 					}
