@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"zebu/internal/incident"
+	"zebu/internal/security/certs"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
@@ -90,6 +91,7 @@ func WantsCertificate(reason string) bool {
 // FailureReason returns a short description of why a server did not answer.
 func FailureReason(err error, limit time.Duration) string {
 	var dns *net.DNSError
+	var handshake *certs.HandshakeError
 	switch {
 	case isTimeout(err):
 		return fmt.Sprintf("no response within %v", limit)
@@ -97,6 +99,8 @@ func FailureReason(err error, limit time.Duration) string {
 		return "connection refused"
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return "no such host"
+	case errors.As(err, &handshake):
+		return handshake.Error() // without what net/http may have added
 	}
 	var op *net.OpError
 	if errors.As(err, &op) {
