@@ -186,9 +186,7 @@ func (m *Member) store(c *cluster) error {
 		m.state.Members[member.ID] = attributes{Name: c.names[member.Addrs[0]]}
 	}
 	const head = "# zebu writes this file. Change the members with 'etcdctl member'.\n"
-	err := errors.Join(vfs.OS.SyncDir(m.flags.DataDir),
-		m.write("myid", fmt.Sprintf("%d\n", c.self)),
-		m.write(membersFile, head))
+	err := errors.Join(m.write("myid", fmt.Sprintf("%d\n", c.self)), m.write(membersFile, head))
 	if err != nil {
 		return err
 	}
