@@ -27,8 +27,8 @@ type CatchUp struct {
 	completed int // the number of backlogs that need no more previous values
 	history   []Changes
 	isRead    bool
-	maxEvents int // of all backlogs
-	limit     int // bytes of values, and again of each backlog's previous values
+	maxEvents int   // of all backlogs
+	room      int64 // see [Hub.LimitPrevious]
 	prev      prevCache
 	prevBytes int64 // the size of the previous values that have been read
 }
@@ -52,7 +52,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		return nil, round, nil
 	}
 	var out []WatchResponse
-	job := &CatchUp{maxEvents: h.maxEvents}
+	job := &CatchUp{maxEvents: h.maxEvents, room: h.room}
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
 	taken, work, isFull := 0, 0, false
@@ -102,7 +102,6 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.backlogs = backlogsOf(job.watchers)
-	job.limit = h.roundBytes(job.backlogs)
 	job.selectHistory(s, from, min(from+revisions-1, h.revision))
 	// If this call has skipped watches and has synced or ended others, the next call can serve the
 	// skipped ones. So this call returns a round even if it is empty, and the caller calls again.
@@ -132,10 +131,31 @@ func (h *Hub) StreamsWithoutRoom() map[StreamID]bool {
 	return streams
 }
 
-// roundBytes returns how many bytes each of the backlogs may get at once.
-func (h *Hub) roundBytes(backlogs []*backlog) int {
-	share := h.room / int64(max(1, len(backlogs)))
-	return int(min(max(share, minRoundBytes), maxRoundBytes))
+// roundBytes keeps a number of bytes within the limits of a round.
+func roundBytes(n int64) int { return int(min(max(n, minRoundBytes), maxRoundBytes)) }
+
+// historyBytes returns how many bytes of values the round reads. Its backlogs may need different
+// parts of them.
+func (c *CatchUp) historyBytes() int {
+	return roundBytes(max(c.room, int64(len(c.backlogs))*minRoundBytes))
+}
+
+// divideRoom limits the backlogs, which have just been filled. Each gets a part of the room in
+// proportion to what it has missed, so a watch of keys that have not changed takes nothing.
+func (c *CatchUp) divideRoom() {
+	eventsLeft, total := c.maxEvents, 0
+	sizes := make([]int, len(c.backlogs))
+	for i, b := range c.backlogs {
+		b.truncate(shareOf(eventsLeft))
+		eventsLeft -= len(b.missed())
+		sizes[i] = bytesOf(b.missed())
+		total += sizes[i]
+	}
+	for i, b := range c.backlogs {
+		part := float64(sizes[i]) / float64(max(1, total))
+		b.limit = roundBytes(int64(min(part*float64(c.room), maxRoundBytes)))
+		b.truncateBytes()
+	}
 }
 
 // selectHistory selects the first revisions of the range [from, to] for the round. Those that are
@@ -145,7 +165,7 @@ func (c *CatchUp) selectHistory(s *Store, from, to int64) {
 	if from <= s.stored {
 		return
 	}
-	for rev, size := from, 0; rev <= to && size < c.limit; rev++ {
+	for rev, size := from, 0; rev <= to && size < c.historyBytes(); rev++ {
 		events := s.pendingEvents(rev)
 		c.history, c.to = append(c.history, Changes{Revision: rev, Events: events}), rev
 		size += bytesOf(events[:min(len(events), maxRoundBytes/eventBytes+1)])
@@ -171,7 +191,8 @@ func (h *Hub) deliverRecent(
 	backlogs := backlogsOf(watchers)
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
-	budget, limit := int(min(int64(h.limits.previousBytes), h.room)), h.roundBytes(backlogs)
+	budget := int(min(int64(h.limits.previousBytes), h.room))
+	limit := roundBytes(h.room / int64(max(1, len(backlogs))))
 	eventsLeft := h.maxEvents
 	for _, b := range backlogs {
 		hasTooMany := len(b.missed()) > shareOf(eventsLeft)
@@ -195,16 +216,12 @@ func (c *CatchUp) Read(view View) (err error) {
 		return nil
 	}
 	if c.history == nil {
-		if c.history, c.to, err = c.read(view, c.limit); err != nil {
+		if c.history, c.to, err = c.read(view, c.historyBytes()); err != nil {
 			return err
 		}
 	}
 	collectEvents(c.backlogs, c.history)
-	eventsLeft := c.maxEvents
-	for _, b := range c.backlogs {
-		b.truncate(shareOf(eventsLeft))
-		eventsLeft -= len(b.missed())
-	}
+	c.divideRoom()
 	c.isRead = true
 	return nil
 }
@@ -288,7 +305,7 @@ func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store) (size int, ok boo
 		return 0, true
 	case hasBegun && excess > s.maxResponse:
 		b.reason = reasonTooLarge
-	case hasBegun || (excess <= 0 && b.prevBytes <= c.limit):
+	case hasBegun || (excess <= 0 && b.prevBytes <= b.limit):
 		b.reading, c.prevBytes = rev, c.prevBytes+int64(eventBytes+size)
 		b.prevBytes += eventBytes + size
 		return size, true
@@ -302,7 +319,7 @@ func (h *Hub) rotate(c *CatchUp) {
 	served := make(map[*watcher]bool, len(c.watchers))
 	for _, b := range c.backlogs {
 		for _, w := range b.watchers {
-			served[w] = b.end > c.to || b.reading != 0
+			served[w] = b.end > c.to || len(b.events) > 0
 		}
 	}
 	var first, last []*watcher

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -141,6 +142,66 @@ func TestWatchesDivideTheMemoryOfARound(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Otherwise thousands of watches would catch up more slowly than their clients write.
+func TestWatchesOfDifferentKeysLeaveEachOtherTheMemoryOfARound(t *testing.T) {
+	const puts, size, watches = 20, 50_000, 40
+	for _, tt := range []struct {
+		room       int64
+		keys, want int // how many keys are written, and how many events the first round has
+	}{
+		{2 * puts * size, puts, puts},
+		{2 * puts * size, 1, puts},
+		{0, puts, puts},
+		{9 * size / 2, 1, 5},
+		{0, 1, 2},
+	} {
+		for _, prevKV := range []bool{false, true} {
+			s := newTestStore(t, Options{})
+			for i := range 2 * puts {
+				s.do(put(fmt.Sprint("k", i%tt.keys), strings.Repeat("v", size), 0), nil)
+			}
+			s.store()
+			hub := NewHub(s.Revision())
+			for i := range watches {
+				hub.Create(1, &pb.WatchCreateRequest{
+					Key:           fmt.Append(nil, "k", i),
+					StartRevision: s.Revision() - puts + 1,
+					PrevKv:        prevKV,
+				})
+			}
+			hub.LimitPrevious(tt.room)
+			assert.Len(t, slices.Concat(revisionsOf(oneRound(t, hub, s))...), tt.want, "%+v", tt)
+		}
+	}
+}
+
+func TestWatchesTakeTurnsInSmallRounds(t *testing.T) {
+	s := newTestStore(t, Options{})
+	for range 3 {
+		s.do(put("k", strings.Repeat("v", minRoundBytes), 0), nil)
+	}
+	s.store()
+	hub := NewHub(s.Revision())
+	hub.LimitPrevious(0)
+	for id := range StreamID(maxRoundWatches + 1) {
+		end := fmt.Append(nil, "l", id)
+		hub.Create(id, &pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: end, StartRevision: 2})
+	}
+	require.Len(t, oneRound(t, hub, s), maxRoundWatches)
+	assert.EqualValues(t, maxRoundWatches, oneRound(t, hub, s)[0].Stream)
+}
+
+// oneRound returns the responses of one round of catching up.
+func oneRound(t *testing.T, hub *Hub, s *testStore) (out []WatchResponse) {
+	for first := true; first || hub.unfinished != nil; first = false {
+		_, round, err := hub.StartCatchUp(s.Store)
+		require.NoError(t, err)
+		require.NoError(t, round.Read(s.mem.View()))
+		out = must.Get(hub.FinishCatchUp(round, s.Store))(t)
+	}
+	return out
 }
 
 func TestSmallRoundLimitsPreviousValues(t *testing.T) {

@@ -575,7 +575,7 @@ func TestGapsAreDetected(t *testing.T) {
 			if !whole {
 				view = withGap.View()
 			}
-			job := &CatchUp{historyRange: s.storedHistory(5, s.Revision()), limit: maxRoundBytes}
+			job := &CatchUp{historyRange: s.storedHistory(5, s.Revision()), room: maxRoundBytes}
 			_, contents := ReadContents(view, nopContents{})
 			for what, err := range map[string]error{"history": job.Read(view), "image": WriteImage(io.Discard, view), "contents": contents} {
 				if whole != (err == nil) || (err != nil && !errors.Is(err, ErrDamaged)) {
