@@ -34,6 +34,9 @@ const (
 	// While memory is short, a stream may queue this fraction of what is left, and at least
 	// minAllowance.
 	allowanceShare, minAllowance = 64, 64 << 10
+	// It may also queue this fraction of what is left below half of fullMark, so that a few frozen
+	// clients do not make slow ones lag.
+	firstHalfShare = 4
 	// A stream whose events are at most burstTime old may queue a larger fraction. Otherwise two
 	// large writes in a row would make it lag, and a compaction would cancel its watches.
 	burstShare, burstTime = 8, proto.Millis(100)
@@ -98,7 +101,8 @@ func (m *watchMemory) allowance() int64 {
 	if used <= m.mark(shortMark) {
 		return math.MaxInt64
 	}
-	return max(minAllowance, (m.mark(fullMark)-used)/allowanceShare)
+	full := m.mark(fullMark)
+	return max(minAllowance, (full-used)/allowanceShare, (full/2-used)/firstHalfShare)
 }
 
 // burstAllowance is the allowance of a stream that keeps up. Huge loans alone do not take it away.

@@ -189,6 +189,20 @@ func TestBurstOfAHealthyStreamIsQueuedWhileMemoryIsShort(t *testing.T) {
 	})
 }
 
+// A slow client must not lag as soon as a few frozen ones have filled their queues.
+func TestSlowStreamQueuesMoreWhileHalfTheMemoryIsFree(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		defer s.occupy(s.memory.mark(shortMark))()
+		w, size := s.openWatch(t, testKey, false), int(s.memory.mark(1)/40)
+		for range 20 {
+			s.put(t, testKey, size)
+			time.Sleep(time.Duration(burstTime) * time.Millisecond)
+		}
+		assert.InDelta(t, 13, len(w.waiting), 1)
+		requireVersions(t, w, 20)
+	})
+}
+
 // Slow clients keep their loans for long, and others wait for theirs meanwhile.
 func TestHugeLoansDoNotDelaySmallOnes(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
