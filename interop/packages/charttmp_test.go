@@ -24,10 +24,13 @@ extraVolumeMounts: [{name: tmp, mountPath: /tmp}]
 	assert.Equal(t, 2, strings.Count(text, "mountPath: /tmp"), "in the two pods")
 
 	text, err = renderValues(t, usersTmp+`
-extraEnv: [{name: TMPDIR, value: /tmp}]
 podAnnotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp}`)
 	require.NoError(t, err, text)
-	assert.Equal(t, 2, strings.Count(text, "TMPDIR"), "in the two pods")
 	assert.Equal(t, 1, strings.Count(text, "safe-to-evict-local-volumes"))
 	contains(t, text, `"tmp,zebu-tmp"`)
+
+	text, err = renderValues(t, usersTmp+"extraEnv: [{name: TMPDIR, value: /tmp}]")
+	require.NoError(t, err, text)
+	assert.Equal(t, 2, strings.Count(text, "TMPDIR"), "in the two pods")
+	assert.NotContains(t, text, "zebu-tmp", "an unused emptyDir would still stop kubectl drain")
 }

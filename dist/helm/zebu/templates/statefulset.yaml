@@ -21,12 +21,15 @@ spec:
         {{- include "zebu.podLabels" . | indent 8 }}
       annotations:
         checksum/config: {{ include "zebu.config" . | sha256sum | quote }}
+        {{- $annotations := .Values.podAnnotations | default dict | deepCopy }}
+        {{- $needsTmp := not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
+        {{- if $needsTmp }}
         {{- /* An emptyDir would otherwise keep the autoscaler from removing the pod's node. */}}
         {{- $key := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
-        {{- $annotations := .Values.podAnnotations | default dict | deepCopy }}
         {{- $volumes := get $annotations $key | default "" | toString | splitList "," }}
-        {{- $volumes = append $volumes "zebu-tmp" | compact | uniq | join "," }}
-        {{- include "zebu.strings" (set $annotations $key $volumes) | indent 8 }}
+        {{- $_ := set $annotations $key (append $volumes "zebu-tmp" | compact | uniq | join ",") }}
+        {{- end }}
+        {{- include "zebu.strings" $annotations | indent 8 }}
     spec:
       {{- include "zebu.pod" . | nindent 6 }}
       {{- with include "zebu.serviceAccount" . }}
@@ -51,7 +54,9 @@ spec:
                   matchLabels: {{- include "zebu.selector" . | nindent 20 }}
         {{- end }}
       volumes: {{- include "zebu.serverVolumes" . | nindent 8 }}
+        {{- if $needsTmp }}
         - {name: zebu-tmp, emptyDir: {}}
+        {{- end }}
       containers:
         - name: zebu
           command: [bash, /chart/start.sh]
@@ -60,12 +65,14 @@ spec:
             {{- if not (include "zebu.extraEnv" . | contains (quote "ZEBU_SERVER")) }}
             - {name: ZEBU_SERVER, value: "127.0.0.1:2181"}
             {{- end }}
-            {{- if not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
+            {{- if $needsTmp }}
             - {name: TMPDIR, value: /zebu-tmp}
             {{- end }}
             {{- include "zebu.extraEnv" . | indent 12 }}
           volumeMounts: {{- include "zebu.serverMounts" . | nindent 12 }}
+            {{- if $needsTmp }}
             - {name: zebu-tmp, mountPath: /zebu-tmp}
+            {{- end }}
           lifecycle:
             preStop:
               exec: {command: [bash, /chart/stop.sh]}
