@@ -12,9 +12,6 @@ import (
 var tooLittleMemory = rule{Warning, "memory", "These requests fail on every attempt. Raise the " +
 	"memory limit of all members, or let the client read in smaller pages. See docs/sizing.md."}
 
-// maxRefusals is how many refused responses are shown.
-const maxRefusals = 10
-
 // checkRefusedResponses reports the last refusal for each server and key. It leaves out those from
 // before a restart, which may have raised the limit.
 func (all *findings) checkRefusedResponses(entries []incident.Entry) {
@@ -28,12 +25,7 @@ func (all *findings) checkRefusedResponses(entries []incident.Entry) {
 		if isRefusal && !hasRestarted[e.Server] && !isReported[subject] {
 			isReported[subject] = true
 			when := e.Time.UTC().Format(time.RFC3339)
-			if len(isReported) <= maxRefusals {
-				all.add(tooLittleMemory, "%s, %s: %s", when, serverName(e), e.Text)
-			}
+			all.add(tooLittleMemory, "%s, %s: %s", when, serverName(e), e.Text)
 		}
-	}
-	if more := len(isReported) - maxRefusals; more > 0 {
-		all.add(tooLittleMemory, "%d more; see 'zebu events'", more)
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -34,4 +35,15 @@ func TestRefusedResponsesAreReportedUntilARestart(t *testing.T) {
 		"0001-01-01T00:00:00Z, server 2: second",
 		"0001-01-01T00:00:00Z, server 1: first",
 	}, all[0].Details)
+}
+
+func TestManyRefusedResponsesAreCounted(t *testing.T) {
+	state := healthy(t)
+	for i := range maxDetails + 2 {
+		event := incident.Event{Kind: incident.Memory, Paths: []string{fmt.Sprint("/", i)}}
+		state.timeline.Entries = append(state.timeline.Entries, incident.Entry{Server: 1, Event: event})
+	}
+	all := Check(state)
+	require.Len(t, all, 1)
+	assert.Equal(t, 2, all[0].Omitted)
 }
