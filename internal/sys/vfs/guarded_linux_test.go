@@ -82,16 +82,17 @@ func overwrite(f File, err error) error {
 
 // changes are all ways to change the file at a path.
 var changes = map[string]func(path string) error{
-	"Create":    func(p string) error { return overwrite(Guarded.Create(p)) },
-	"OpenWrite": func(p string) error { return overwrite(Guarded.OpenWrite(p)) },
-	"Lock":      func(p string) error { return closeAfter(Guarded.Lock(p)) },
-	"Remove":    Guarded.Remove,
-	"RemoveAll": RemoveAll,
-	"Rename":    func(p string) error { return Guarded.Rename(p, p+".old") },
-	"WriteFile": func(p string) error { return WriteFile(p, []byte("new"), 0o644) },
-	"Chmod":     func(p string) error { return Chmod(p, 0o644) },
-	"ChownAll":  func(p string) error { return ChownAll(p, otherUser, otherUser) },
-	"MkdirAll":  func(p string) error { return Guarded.MkdirAll(p + ".d/sub") },
+	"Create":          func(p string) error { return overwrite(Guarded.Create(p)) },
+	"OpenWrite":       func(p string) error { return overwrite(Guarded.OpenWrite(p)) },
+	"Lock":            func(p string) error { return closeAfter(Guarded.Lock(p)) },
+	"Remove":          Guarded.Remove,
+	"RemoveAll":       RemoveAll,
+	"Rename":          func(p string) error { return Guarded.Rename(p, p+".old") },
+	"WriteFile":       func(p string) error { return WriteFile(p, []byte("new"), 0o644) },
+	"Chmod":           func(p string) error { return Chmod(p, 0o644) },
+	"ChownAll":        func(p string) error { return ChownAll(p, otherUser, otherUser) },
+	"MkdirAll":        func(p string) error { return Guarded.MkdirAll(p + ".d/sub") },
+	"MkdirAllDurably": func(p string) error { return MkdirAllDurably(Guarded, p+".d/sub", 0o755) },
 	"Replace": func(p string) error {
 		return Replace(Guarded, Replacement{Path: p + ".new", Temp: p, Perm: 0o644, Write: Content(nil)})
 	},
