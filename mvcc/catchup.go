@@ -28,7 +28,7 @@ type CatchUp struct {
 	history   []Changes
 	isRead    bool
 	maxEvents int   // of all backlogs
-	room      int64 // see [Hub.LimitPrevious]
+	room      int64 // the bytes that all backlogs may get
 	prev      prevCache
 	prevBytes int64 // the size of the previous values that have been read
 }
@@ -52,7 +52,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 		return nil, round, nil
 	}
 	var out []WatchResponse
-	job := &CatchUp{maxEvents: h.maxEvents, room: h.room}
+	job := &CatchUp{maxEvents: h.maxEvents}
 	var nearlySynced []*watcher
 	left := h.lagging[:0]
 	taken, work, isFull := 0, 0, false
@@ -102,6 +102,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.backlogs = backlogsOf(job.watchers)
+	job.room = max(h.room, int64(roundBytes(int64(len(job.backlogs))*minRoundBytes)))
 	job.selectHistory(s, from, min(from+revisions-1, h.revision))
 	// If this call has skipped watches and has synced or ended others, the next call can serve the
 	// skipped ones. So this call returns a round even if it is empty, and the caller calls again.
@@ -134,12 +135,6 @@ func (h *Hub) StreamsWithoutRoom() map[StreamID]bool {
 // roundBytes keeps a number of bytes within the limits of a round.
 func roundBytes(n int64) int { return int(min(max(n, minRoundBytes), maxRoundBytes)) }
 
-// historyBytes returns how many bytes of values the round reads. Its backlogs may need different
-// parts of them.
-func (c *CatchUp) historyBytes() int {
-	return roundBytes(max(c.room, int64(len(c.backlogs))*minRoundBytes))
-}
-
 // divideRoom limits the backlogs, which have just been filled. Each gets a part of the room in
 // proportion to what it has missed, so a watch of keys that have not changed takes nothing.
 func (c *CatchUp) divideRoom() {
@@ -165,7 +160,7 @@ func (c *CatchUp) selectHistory(s *Store, from, to int64) {
 	if from <= s.stored {
 		return
 	}
-	for rev, size := from, 0; rev <= to && size < c.historyBytes(); rev++ {
+	for rev, size := from, 0; rev <= to && size < roundBytes(c.room); rev++ {
 		events := s.pendingEvents(rev)
 		c.history, c.to = append(c.history, Changes{Revision: rev, Events: events}), rev
 		size += bytesOf(events[:min(len(events), maxRoundBytes/eventBytes+1)])
@@ -216,7 +211,7 @@ func (c *CatchUp) Read(view View) (err error) {
 		return nil
 	}
 	if c.history == nil {
-		if c.history, c.to, err = c.read(view, c.historyBytes()); err != nil {
+		if c.history, c.to, err = c.read(view, roundBytes(c.room)); err != nil {
 			return err
 		}
 	}

@@ -146,16 +146,18 @@ func TestWatchesDivideTheMemoryOfARound(t *testing.T) {
 
 // Otherwise thousands of watches would catch up more slowly than their clients write.
 func TestWatchesOfDifferentKeysLeaveEachOtherTheMemoryOfARound(t *testing.T) {
-	const puts, size, watches = 20, 50_000, 40
+	const puts, size = 20, 50_000
 	for _, tt := range []struct {
-		room       int64
-		keys, want int // how many keys are written, and how many events the first round has
+		room          int64
+		keys, watches int
+		want          int // the events of the first round
 	}{
-		{2 * puts * size, puts, puts},
-		{2 * puts * size, 1, puts},
-		{0, puts, puts},
-		{9 * size / 2, 1, 5},
-		{0, 1, 2},
+		{2 * puts * size, puts, 40, puts},
+		{2 * puts * size, 1, 40, puts},
+		{0, puts, 40, puts},
+		{0, 1, 40, puts},
+		{0, 1, 4, 6}, // each adds minRoundBytes
+		{9 * size / 2, 1, 2, 5},
 	} {
 		for _, prevKV := range []bool{false, true} {
 			s := newTestStore(t, Options{})
@@ -164,7 +166,7 @@ func TestWatchesOfDifferentKeysLeaveEachOtherTheMemoryOfARound(t *testing.T) {
 			}
 			s.store()
 			hub := NewHub(s.Revision())
-			for i := range watches {
+			for i := range tt.watches {
 				hub.Create(1, &pb.WatchCreateRequest{
 					Key:           fmt.Append(nil, "k", i),
 					StartRevision: s.Revision() - puts + 1,
