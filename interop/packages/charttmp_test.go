@@ -16,7 +16,7 @@ maintenance: r-zebu-0
 extraVolumes: [{name: tmp, emptyDir: {}}]
 extraVolumeMounts: [{name: tmp, mountPath: /tmp}]
 `
-	text, err := renderValues(t, usersTmp)
+	text, err := renderValues(t, usersTmp+"extraEnv: [{name: OTHER, value: TMPDIR}]")
 	require.NoError(t, err, text)
 	contains(t, text, "{name: zebu-tmp, emptyDir: {}}", "{name: zebu-tmp, mountPath: /zebu-tmp}",
 		"{name: TMPDIR, value: /zebu-tmp}", "{name: TMPDIR, value: /scratch}",

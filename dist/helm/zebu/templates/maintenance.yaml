@@ -34,7 +34,7 @@ spec:
     - name: zebu
       command: [sleep, 365d]
       {{- include "zebu.container" . | nindent 6 }}
-        {{- if not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
+        {{- if not (include "zebu.extraEnv" . | contains `"name":"TMPDIR"`) }}
         - {name: TMPDIR, value: /scratch}
         {{- end }}
         {{- include "zebu.extraEnv" . | indent 8 }}

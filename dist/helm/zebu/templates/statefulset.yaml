@@ -22,7 +22,7 @@ spec:
       annotations:
         checksum/config: {{ include "zebu.config" . | sha256sum | quote }}
         {{- $annotations := .Values.podAnnotations | default dict | deepCopy }}
-        {{- $needsTmp := not (include "zebu.extraEnv" . | contains (quote "TMPDIR")) }}
+        {{- $needsTmp := not (include "zebu.extraEnv" . | contains `"name":"TMPDIR"`) }}
         {{- if $needsTmp }}
         {{- /* An emptyDir would otherwise keep the autoscaler from removing the pod's node. */}}
         {{- $key := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
@@ -62,7 +62,7 @@ spec:
           command: [bash, /chart/start.sh]
           {{- include "zebu.container" . | nindent 10 }}
             {{- /* Commands would otherwise look for the image's zoo.cfg, which the pods lack. */}}
-            {{- if not (include "zebu.extraEnv" . | contains (quote "ZEBU_SERVER")) }}
+            {{- if not (include "zebu.extraEnv" . | contains `"name":"ZEBU_SERVER"`) }}
             - {name: ZEBU_SERVER, value: "127.0.0.1:2181"}
             {{- end }}
             {{- if $needsTmp }}
