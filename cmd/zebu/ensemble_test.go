@@ -124,8 +124,10 @@ func TestEnsemble(t *testing.T) {
 	r.awaitStatus(t, rows)
 
 	r.awaitEndpoints(t, 2)
+	beforeKill := r.Position
 	r.command("kill leader")
 	r.Await(t, "server "+leader+"  down: killed. ")
+	r.Position = beforeKill // the election can be reported first
 	if next := r.Await(t, `server ([123])  leader of epoch`)[1]; next == leader {
 		t.Errorf("server %s leads again", next)
 	}
