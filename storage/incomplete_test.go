@@ -138,3 +138,13 @@ func writeSnapshot(s *Store, z proto.Zxid) error {
 	_, err := s.WriteSnapshot(image(z))
 	return err
 }
+
+// The first reason decides which files are kept, and when the history counts as complete again.
+func TestDivergenceKeepsAnEarlierReason(t *testing.T) {
+	s, err := Open(DefaultOptions(t.TempDir()))
+	require.NoError(t, err)
+	defer s.Close()
+	require.NoError(t, s.SetIncomplete("a log is corrupt"))
+	require.NoError(t, s.SetDiverged())
+	require.EqualError(t, s.checkComplete(), "the history is incomplete: a log is corrupt")
+}

@@ -1,0 +1,26 @@
+package clients
+
+import (
+	"io"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/must"
+	"zebu/internal/dev/wait"
+)
+
+// The reader also resets the connection, but only after drainTime.
+func TestKernelStopsSendingWithoutTheReader(t *testing.T) {
+	o := newSocketOutbox(t)
+	o.add(make([]byte, 1<<20), 0)
+	o.mu.Lock()
+	o.closeSoon()
+	o.mu.Unlock()
+	o.flush()
+	raw := must.Get(o.raw.(syscall.Conn).SyscallConn())(t)
+	wait.Until(t, "the close", func() bool { return raw.Control(func(uintptr) {}) != nil })
+	_, err := io.ReadAll(o.client)
+	require.ErrorIs(t, err, syscall.ECONNRESET)
+}
