@@ -90,6 +90,8 @@ func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
 	for range watches {
 		hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
 	}
+	hub.Create(2, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: res.Revision})
+	hub.Block(2) // it must not hide the others
 	responses := 0
 	for {
 		out, round, err := hub.StartCatchUp(s.Store)
@@ -103,8 +105,8 @@ func TestCatchUpOfMoreWatchesThanARound(t *testing.T) {
 		require.NoError(t, err)
 		responses += len(out)
 	}
-	if responses != watches || hub.Lagging() != 0 {
-		t.Errorf("got %d responses, and %d watches lag; want %d and 0",
+	if responses != watches || hub.Lagging() != 1 {
+		t.Errorf("got %d responses, and %d watches lag; want %d and 1",
 			responses, hub.Lagging(), watches)
 	}
 }

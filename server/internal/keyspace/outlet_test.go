@@ -119,6 +119,8 @@ func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 			s.apply(t, &pb.PutRequest{Key: testKey})
 			s.apply(t, &pb.CompactionRequest{Revision: revision})
 			create := &pb.WatchCreateRequest{Key: testKey, WatchId: 7}
+			w.Create(&pb.WatchCreateRequest{Key: []byte("other"), WatchId: 8})
+			w.Cancel(8) // it does not end the first watch
 			if reusesID {
 				w.Cancel(7)
 				w.Create(create)
@@ -137,6 +139,7 @@ func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 			var got []mvcc.WatchResponse
 			for len(got) < 2 {
 				got = append(got, must.Get(w.Next(t.Context()))(t)...)
+				got = slices.DeleteFunc(got, func(r mvcc.WatchResponse) bool { return r.Watch == 8 })
 			}
 			require.True(t, got[0].Created && !got[0].Canceled, "%+v", got[0])
 			require.Equal(t, revision+2, got[1].Events[0].Kv.ModRevision)
@@ -249,6 +252,7 @@ func TestDeferredRevisionThatCannotBeReadIsNotSent(t *testing.T) {
 			s.apply(t, &pb.CompactionRequest{Revision: s.put(t, []byte("other"), 0)})
 		},
 		"another key space": func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.Kv.ModRevision++ },
+		"another history":   func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.PrevKv.ModRevision-- },
 		"a lost key":        func(_ *testing.T, _ *Service, e *mvccpb.Event) { e.Kv.Key = []byte("x") },
 		"keys differ":       func(_ *testing.T, s *Service, _ *mvccpb.Event) { s.differs.Store(true) },
 		"shutdown": func(_ *testing.T, s *Service, _ *mvccpb.Event) {

@@ -399,6 +399,16 @@ func TestClosedStreamHoldsNothing(t *testing.T) {
 	})
 }
 
+func TestLoanThatIsGrantedAsItsStreamEndsIsNotLost(t *testing.T) {
+	withMemory(t, func(t *testing.T, s *Service) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		for range 64 { // a select takes either case
+			s.memory.giveBack(must.Get(s.memory.borrow(ctx, 1))(t))
+		}
+	})
+}
+
 func TestManySmallEventsCountUntilEachIsRead(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
 		const puts, size = 2 * maxKept, 500
