@@ -15,10 +15,10 @@ import (
 func TestKernelStopsSendingWithoutTheReader(t *testing.T) {
 	o := newSocketOutbox(t)
 	o.add(make([]byte, 1<<20), 0)
+	o.flushOrDefer() // it fills the socket
 	o.mu.Lock()
 	o.closeSoon()
 	o.mu.Unlock()
-	o.flush()
 	raw := must.Get(o.raw.(syscall.Conn).SyscallConn())(t)
 	wait.Until(t, "the close", func() bool { return raw.Control(func(uintptr) {}) != nil })
 	_, err := io.ReadAll(o.client)
