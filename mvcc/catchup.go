@@ -102,7 +102,7 @@ func (h *Hub) StartCatchUp(s *Store) ([]WatchResponse, *CatchUp, error) {
 	}
 	revisions := min(maxRoundRevisions, int64(maxRoundWork/max(1, len(job.watchers))))
 	job.backlogs = backlogsOf(job.watchers)
-	job.room = max(h.room, int64(roundBytes(int64(len(job.backlogs))*minRoundBytes)))
+	job.room = max(h.room, int64(clampToRoundLimits(int64(len(job.backlogs))*minRoundBytes)))
 	job.selectHistory(s, from, min(from+revisions-1, h.revision))
 	// If this call has skipped watches and has synced or ended others, the next call can serve the
 	// skipped ones. So this call returns a round even if it is empty, and the caller calls again.
@@ -132,8 +132,8 @@ func (h *Hub) StreamsWithoutRoom() map[StreamID]bool {
 	return streams
 }
 
-// roundBytes keeps a number of bytes within the limits of a round.
-func roundBytes(n int64) int { return int(min(max(n, minRoundBytes), maxRoundBytes)) }
+// clampToRoundLimits keeps a number of bytes between minRoundBytes and maxRoundBytes.
+func clampToRoundLimits(n int64) int { return int(min(max(n, minRoundBytes), maxRoundBytes)) }
 
 // divideRoom limits the backlogs, which have just been filled. Each gets a part of the room in
 // proportion to what it has missed, so a watch of keys that have not changed takes nothing.
@@ -148,7 +148,7 @@ func (c *CatchUp) divideRoom() {
 	}
 	for i, b := range c.backlogs {
 		part := float64(sizes[i]) / float64(max(1, total))
-		b.limit = roundBytes(int64(min(part*float64(c.room), maxRoundBytes)))
+		b.limit = clampToRoundLimits(int64(min(part*float64(c.room), maxRoundBytes)))
 		b.truncateBytes()
 	}
 }
@@ -160,7 +160,7 @@ func (c *CatchUp) selectHistory(s *Store, from, to int64) {
 	if from <= s.stored {
 		return
 	}
-	for rev, size := from, 0; rev <= to && size < roundBytes(c.room); rev++ {
+	for rev, size := from, 0; rev <= to && size < clampToRoundLimits(c.room); rev++ {
 		events := s.pendingEvents(rev)
 		c.history, c.to = append(c.history, Changes{Revision: rev, Events: events}), rev
 		size += bytesOf(events[:min(len(events), maxRoundBytes/eventBytes+1)])
@@ -187,7 +187,7 @@ func (h *Hub) deliverRecent(
 	collectEvents(backlogs, h.recent)
 	prev := prevCache{previous: s}
 	budget := int(min(int64(h.limits.previousBytes), h.room))
-	limit := roundBytes(h.room / int64(max(1, len(backlogs))))
+	limit := clampToRoundLimits(h.room / int64(max(1, len(backlogs))))
 	eventsLeft := h.maxEvents
 	for _, b := range backlogs {
 		hasTooMany := len(b.missed()) > shareOf(eventsLeft)
@@ -211,7 +211,7 @@ func (c *CatchUp) Read(view View) (err error) {
 		return nil
 	}
 	if c.history == nil {
-		if c.history, c.to, err = c.read(view, roundBytes(c.room)); err != nil {
+		if c.history, c.to, err = c.read(view, clampToRoundLimits(c.room)); err != nil {
 			return err
 		}
 	}
