@@ -79,16 +79,51 @@ var answers = map[string][]answer{
 	"One fault, as clients see it": {
 		{
 			"etcd API, `new-ip`: time until the member serves again (s)",
-			"etcd API: a member serves again after its new address resolves (s)",
+			"`new-ip`: a member serves again after its new address resolves (s)",
 		},
-		{"`flap-leader`: elections", "elections if the leader is partitioned five times for 4 s"},
+		{
+			"etcd API, `new-ip`: time without writes (s)",
+			"`new-ip`: longest time without writes while each member gets a new address (s)",
+		},
+		{
+			"etcd API, `busy-term-leader`: time until the member serves again (s)",
+			"`busy-term-leader`: the old leader serves again after a graceful restart on a busy host (s)",
+		},
+		{
+			"`flap-leader`: elections",
+			"`flap-leader`: elections if the leader is partitioned five times for 4 s",
+		},
 	},
-	"Slow disks and pauses": {{
-		"fsync 200 to 1,500 ms, leader 5 s: lost connections",
-		"connections lost if the leader pauses for 5 s, and fsyncs take 0.2 to 1.5 s",
+	"The lab's steps on real servers": {
+		{
+			"`step-disk-leader-long`: time without writes",
+			"`step-disk-leader-long`: time without writes if the leader's disk stalls for 14 s (s)",
+		},
+		{
+			"against etcd, `step-read-idle`: latency of a quorum read at the leader",
+			"`step-read-idle`: a linearizable read at an idle leader, with fsyncs of 200 ms (ms)",
+		},
+		{
+			"`step-read-weak`: latency of a leader read",
+			"`step-read-weak`: `sync` and a read at a busy leader, with fsyncs of 200 ms (ms)",
+		},
+	},
+	"Slow disks and pauses": {
+		{
+			"`grid-uneven-leader5s`: lost connections",
+			"`grid-uneven-leader5s`: connections lost in a leader's pause of 5 s, with fsyncs of up to 1.5 s",
+		},
+		{
+			"etcd API, `grid-600ms-vanish`: time without writes (s)",
+			"`grid-600ms-vanish`: time without writes after a power loss, with fsyncs of 600 ms (s)",
+		},
+	},
+	"One huge request": {{
+		"the same, with the previous values, response time (s)",
+		"a deletion that returns a million keys succeeds in zebu, or fails in etcd (s)",
 	}},
 	"Many slow readers": {
-		{"a range of 100 keys (MB)", "memory while 500 slow clients read an etcd range of 1 MB (MB)"},
+		{"a range of 100 keys (MB)", "500 slow clients that read an etcd range of 1 MB (MB)"},
 	},
 }
 

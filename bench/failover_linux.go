@@ -122,7 +122,7 @@ func (b *failoverBench) run(ctx context.Context, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	isBusy := func(r *failoverRun) bool { return r.Scenario == failover.Busy }
+	isBusy := func(r *failoverRun) bool { return r.scenario.BusyHost }
 	failures := b.runAll(ctx, slices.DeleteFunc(slices.Clone(planned), isBusy))
 	if busy := runsOf(planned, isBusy); len(busy) > 0 {
 		failures = errors.Join(failures, whileBusy(func() error { return b.runAll(ctx, busy) }))
@@ -177,7 +177,7 @@ func (b *failoverBench) publish(out io.Writer) error {
 	}
 	publish(failover.Scenarios, failoverReport, failoverSummary)
 	publish(failover.Lab, labReport, labSummary)
-	publish(failover.Scripts(), stepsReport, func([]*failoverRun) string { return "" })
+	publish(failover.Scripts(), stepsReport, stepsSummary)
 	publish(failover.Grid(), gridReport, gridSummary)
 	return err
 }

@@ -51,6 +51,20 @@ func labSummary(runs []*failoverRun) string {
 	return summaryHeader + b.String()
 }
 
+// stepsSummary compares each figure with both peers. The steps do not run on "zebu etcd".
+func stepsSummary(runs []*failoverRun) string {
+	var b strings.Builder
+	for _, s := range failover.Scripts() {
+		own := runsIn(runs, []failover.Scenario{s})
+		for _, row := range s.Script.Rows {
+			title, figure := fmt.Sprintf("`%s`: %s", s.Name, row.Label), failover.Figure(row.Label)
+			gridPair{system: "zebu", peer: "apache"}.writeComparison(&b, title, figure, own)
+			gridPair{system: "zebu", peer: "etcd"}.writeComparison(&b, "against etcd, "+title, figure, own)
+		}
+	}
+	return summaryHeader + b.String()
+}
+
 // failoverSummary compares all figures of [failoverTables].
 func failoverSummary(runs []*failoverRun) string {
 	var b strings.Builder
@@ -71,14 +85,14 @@ func failoverSummary(runs []*failoverRun) string {
 	return summaryHeader + b.String()
 }
 
-// gridSummary compares the lost connections.
+// gridSummary compares the lost connections and the time without writes.
 func gridSummary(runs []*failoverRun) string {
 	var b strings.Builder
 	for _, s := range failover.Grid() {
-		title := fmt.Sprintf("fsync %s, %s: lost connections",
-			rowTitle(s.Cell.Row), s.Cell.Column.Text)
+		own := runsIn(runs, []failover.Scenario{s})
 		for _, p := range gridPairs {
-			p.writeComparison(&b, title, failover.Connections, runsIn(runs, []failover.Scenario{s}))
+			p.writeComparison(&b, "`"+s.Name+"`: lost connections", failover.Connections, own)
+			p.writeComparison(&b, "`"+s.Name+"`: time without writes (s)", failover.Gap, own)
 		}
 	}
 	return summaryHeader + b.String()

@@ -36,6 +36,19 @@ func TestGridSummary(t *testing.T) {
 		gridRuns("grid-1ms-none", "zebu", counts(failover.Connections, 2)),
 		gridRuns("grid-1ms-none", "apache", counts(failover.Connections, 1)),
 	)
-	assert.Equal(t, summaryHeader+"| fsync 1 ms, no fault: lost connections | 2 | 1 | 2 |\n",
-		gridSummary(runs))
+	assert.Equal(t, summaryHeader+
+		"| `grid-1ms-none`: lost connections | 2 | 1 | 2 |\n"+
+		"| `grid-1ms-none`: time without writes (s) | 1.0 | 1.0 | 1 |\n", gridSummary(runs))
+}
+
+func TestStepsSummary(t *testing.T) {
+	const label = "latency of a leader read"
+	runs := slices.Concat(
+		gridRuns("step-read-weak", "zebu", counts(label, 300)),
+		gridRuns("step-read-weak", "apache", counts(label, 2)),
+		gridRuns("step-read-weak", "etcd", counts(label, 600)),
+	)
+	assert.Equal(t, summaryHeader+
+		"| `step-read-weak`: "+label+" | 300 | 2 | 150 |\n"+
+		"| against etcd, `step-read-weak`: "+label+" | 300 | 600 | 0.5 |\n", stepsSummary(runs))
 }

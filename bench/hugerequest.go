@@ -83,6 +83,7 @@ const (
 func (b *hugeRequestBench) measure(ctx context.Context) error {
 	var table, failures strings.Builder
 	var trials []runnable
+	var summary []block
 	for _, r := range hugeRequests {
 		if !b.wants(r.name) {
 			continue
@@ -91,6 +92,9 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		peer := columnOf(systems[len(systems)-1].name)
+		summary = append(summary, ratioTable(columnOf("zebu"), peer,
+			[]row{{r.title + ", response time", "s", lastOf(r.name)}}))
 		var row []hugeOutcome
 		run := func(ctx context.Context, in *instance) error {
 			o, err := b.send(ctx, in, r)
@@ -99,6 +103,9 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 			}
 			if o.err != nil {
 				fmt.Fprintf(&failures, "- %s, `%s`: %v\n", in.name, r.name, o.err)
+			}
+			if o.err == nil || in.name != "zebu" { // zebu's failure must not pass for a result
+				in.record(r.name, o.took.Seconds())
 			}
 			row = append(row, o)
 			if len(row) == len(systems) {
@@ -109,8 +116,9 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 		trials = append(trials, eachAlone(r.name, systems, run))
 	}
 	return b.run(ctx, benchmark{
-		title:  "One huge request",
-		trials: trials,
+		title:   "One huge request",
+		trials:  trials,
+		summary: summary,
 		body: []block{
 			prose(hugeRequestMethod, formatCount(b.n), b.session, quietInterval, hugeAftermath),
 			written(&table),

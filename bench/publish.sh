@@ -28,15 +28,17 @@ bin/bench ensemble --zebu bin/zebu --out $copy
 faults --scenarios 'lab-*' --systems zebu,zebu-etcd,etcd --parallel 2
 faults --scenarios 'lab-*' --systems apache # a starting JVM would disturb another ensemble
 faults --scenarios 'step-*' --parallel 2
-faults --scenarios new-ip --systems zebu-etcd,etcd --peer-runs 3 --parallel 3
+faults --scenarios new-ip,busy-term-leader --systems zebu-etcd,etcd --peer-runs 3 --parallel 3
 faults --scenarios flap-leader --systems zebu,apache --peer-runs 3 --parallel 3
 faults --scenarios grid-uneven-leader5s --systems zebu,apache --grid-runs 3 --parallel 3
+faults --scenarios grid-600ms-vanish --systems zebu-etcd,etcd --grid-runs 3 --parallel 3
 measure compare --only load,fill,watches
 measure tls --only load
 measure etcd --only put,range --members 3
 measure latency
 measure abuse --only lists,ranges
 measure readers
+measure hugerequest --only previous
 measure store
 measure fleet
 

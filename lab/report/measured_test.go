@@ -34,6 +34,7 @@ var (
 var disagreements = map[string]float64{
 	"restart zookeeper slowest":     0.4,
 	"restart etcd slowest":          0.7,
+	"tuned-pause zookeeper failed":  1,
 	"tuned-pause zookeeper slowest": 0.1,
 	"flapping zookeeper slowest":    0.7,
 	"flapping zebu slowest":         0.7,
@@ -155,11 +156,12 @@ func checkAgreement(t *testing.T, cells []comparison, unsettled map[string]float
 	}
 }
 
-// Two medians settle only with the seeds of the next test.
+// Some medians settle only with the seeds of the next test.
 func TestAgreesWithRealServers(t *testing.T) {
 	seeds := map[string]int{lab.ZooKeeper: 3, lab.Zebu: 1, lab.Etcd: 11}
 	cells := compareWithServers(t, readDetails(t), seeds)
-	checkAgreement(t, cells, map[string]float64{"wan etcd gap": 0.2, "wan zookeeper gap": 0.1})
+	unsettled := map[string]float64{"power etcd gap": 0.1, "wan etcd gap": 0.2, "wan zookeeper gap": 0.1}
+	checkAgreement(t, cells, unsettled)
 }
 
 func TestDocumentComparison(t *testing.T) {

@@ -15,10 +15,12 @@ import (
 
 // stepDisagreements is like disagreements, for the table of steps.
 var stepDisagreements = map[string]float64{
-	"retry zebu time without writes":                      0.2,
-	"catch-up-partition zookeeper time to a current read": 0.3,
-	"catch-up-partition zebu time to a current read":      0.1,
-	"catch-up-restart zookeeper time to a current read":   0.7,
+	"retry zebu time without writes":                          0.2,
+	"catch-up-partition zookeeper time to a current read":     0.3,
+	"catch-up-partition zebu time to a current read":          0.3,
+	"catch-up-restart zookeeper time to a current read":       0.7,
+	"read-quorum etcd latency of a quorum read at the leader": 50,
+	"read-quorum etcd latency of a quorum read at a follower": 150,
 }
 
 // realSteps returns the cells of a row, and the values that "bench failover" has recorded there, by

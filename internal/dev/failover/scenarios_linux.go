@@ -19,6 +19,7 @@ type Scenario struct {
 	Name, Text    string
 	Shows         []Figure // what the page shows
 	Large         bool     // it needs gigabytes of memory and much processor time
+	BusyHost      bool     // the caller keeps all processors busy
 	OnlyZooKeeper bool
 	Tuned         bool            // the servers get their [Tuning]
 	Cell          *Cell           // nil outside the grid
@@ -33,7 +34,7 @@ type Scenario struct {
 // Measures reports whether the page shows a figure of the scenario.
 func (s Scenario) Measures(f Figure) bool { return slices.Contains(s.Shows, f) }
 
-// Busy is the name of the scenario for which the caller keeps all processors busy.
+// Busy is the name of the scenario that has a busy host and no fault.
 const Busy = "busy"
 
 // All returns [Scenarios], [Lab], [Scripts] and those of the grid.
@@ -100,7 +101,7 @@ var Scenarios = []Scenario{{
 }, {
 	Name:   "new-ip",
 	Text:   "each member in turn gets a new address; its name resolves 10 s after its start",
-	Shows:  []Figure{Rejoin},
+	Shows:  []Figure{Gap, Rejoin},
 	byName: true,
 	fault:  (*run).newAddresses,
 }, {
@@ -140,10 +141,17 @@ var Scenarios = []Scenario{{
 	Shows: []Figure{Elections},
 	fault: func(r *run) { r.flap(r.others[0], 4*time.Second, 3*time.Second, 5) },
 }, {
-	Name:  Busy,
-	Text:  "no fault, but two endless loops run for each processor",
-	Shows: []Figure{Elections},
-	fault: func(r *run) { time.Sleep(r.Busy) },
+	Name:     Busy,
+	Text:     "no fault, but two endless loops run for each processor",
+	Shows:    []Figure{Elections},
+	BusyHost: true,
+	fault:    func(r *run) { time.Sleep(r.Busy) },
+}, {
+	Name:     "busy-term-leader",
+	Text:     "the leader is restarted with SIGTERM, beside two endless loops for each processor",
+	Shows:    []Figure{Gap, Rejoin, Failed},
+	BusyHost: true,
+	fault:    func(r *run) { r.restart(r.leader) },
 }}
 
 func (r *run) vanishLeader() {
