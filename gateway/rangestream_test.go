@@ -9,6 +9,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -163,4 +164,31 @@ func TestRangeStreamWithLittleMemory(t *testing.T) {
 	}
 	summary, all := partsOf(ctx, t, conn, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
 	assert.Equal(t, keys, len(all.Kvs), summary)
+}
+
+// A refusal would waste the parts that were sent, so only calls that have not begun are refused.
+func TestRangeStreamThatHasBegunIsNotRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1 << 20
+		s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{MaxUnread: limit})
+		s.fill(t, "a", 10, 1)
+		s.fill(t, "b", 1, limit/8)
+		release := s.OccupyMemory(limit - limit/16)
+		// Together, the requests have more bytes than waiting calls may keep.
+		r := &pb.RangeRequest{Key: []byte("a"), RangeEnd: bytes.Repeat([]byte("c"), 1<<20)}
+		conn, request, part := s.dial(t), must.Get(r.Marshal())(t), []byte{}
+		streams := make([]grpc.ClientStream, 20)
+		for i := range streams {
+			streams[i] = must.Get(conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true},
+				"/etcdserverpb.KV/RangeStream", grpc.ForceCodecV2(raw{})))(t)
+			require.NoError(t, streams[i].SendMsg(&request))
+			require.NoError(t, streams[i].RecvMsg(&part))
+			synctest.Wait()
+		}
+		release()
+		for i, stream := range streams {
+			require.NoError(t, stream.RecvMsg(&part), "stream %d", i)
+			assert.Greater(t, len(part), limit/8)
+		}
+	})
 }
