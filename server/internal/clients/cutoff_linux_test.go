@@ -2,6 +2,7 @@ package clients
 
 import (
 	"io"
+	"net"
 	"syscall"
 	"testing"
 
@@ -14,8 +15,11 @@ import (
 // The reader also resets the connection, but only after drainTime.
 func TestKernelStopsSendingWithoutTheReader(t *testing.T) {
 	o := newSocketOutbox(t)
+	// The first write leaves more in the kernel than the client can receive.
+	require.NoError(t, o.raw.(*net.TCPConn).SetWriteBuffer(1<<20))
+	require.NoError(t, o.client.(*net.TCPConn).SetReadBuffer(4<<10))
 	o.add(make([]byte, 1<<20), 0)
-	o.flushOrDefer() // it fills the socket
+	o.flushOrDefer()
 	o.mu.Lock()
 	o.closeSoon()
 	o.mu.Unlock()

@@ -78,6 +78,22 @@ func TestKernelStopsFeedingClientThatIsCutOff(t *testing.T) {
 	}
 }
 
+func TestKernelKeepsFeedingClientThatHasFinishedSending(t *testing.T) {
+	t.Parallel()
+	const size = 20_000
+	s, _ := startServer(t, zktest.Config(t))
+	r := &zktest.Client{T: t, Conn: dialSlow(t, s)}
+	r.Connect(zktest.LongSession)
+	r.Must(1, proto.OpSetData, zktest.Set("/", make([]byte, size)))
+	r.Send(zktest.Request(2, proto.OpGetData, zktest.Read("/", false)))
+	awaitInput(t, r.Conn.(*net.TCPConn))
+	require.NoError(t, r.Conn.(*net.TCPConn).CloseWrite())
+	wait.Until(t, "the end of the connection", func() bool { return s.Server().Connections == 0 })
+	got, err := io.ReadAll(r.Conn)
+	require.NoError(t, err)
+	assert.Greater(t, len(got), size)
+}
+
 // awaitInput waits until c has input, and leaves it there.
 func awaitInput(t *testing.T, c *net.TCPConn) {
 	raw, err := c.SyscallConn()
