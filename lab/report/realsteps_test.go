@@ -15,7 +15,6 @@ import (
 
 // stepDisagreements is like disagreements, for the table of steps.
 var stepDisagreements = map[string]float64{
-	"retry zebu time without writes":                          0.2,
 	"catch-up-partition zookeeper time to a current read":     0.3,
 	"catch-up-partition zebu time to a current read":          0.3,
 	"catch-up-restart zookeeper time to a current read":       0.7,
