@@ -76,6 +76,15 @@ func (l *memoryLimit) start(e *peertest.Ensemble, ids ...int) {
 		l.pids = append(l.pids, e.Member(id).Server.PID())
 	}
 	l.mu.Unlock()
+	// A member may replay a gigabyte of logs and then receive all values, on a busy machine.
+	for _, id := range ids {
+		wait.Within(l.t, 5*time.Minute, "the member to serve", func() error {
+			if !l.t.Failed() && peertest.WordField(e.Member(id).Addr(), "srvr", "Zxid") == "" {
+				return fmt.Errorf("member %d does not serve", id)
+			}
+			return nil
+		})
+	}
 	e.AwaitServing(ids...)
 }
 
