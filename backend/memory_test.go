@@ -15,7 +15,8 @@ import (
 	"zebu/mvcc"
 )
 
-// idle opens a directory and prints the resident memory of the process in KiB.
+// idle opens a directory and prints the resident memory of the process in KiB. It leaves out the
+// program's file, whose resident part depends on the page cache.
 func idle(dir string) {
 	b, err := Open(dir, nil)
 	if err != nil {
@@ -28,12 +29,18 @@ func idle(dir string) {
 		os.Exit(1)
 	}
 	debug.FreeOSMemory()
-	status, err := os.ReadFile("/proc/self/status")
-	for _, line := range strings.Split(string(status), "\n") {
-		if kib, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			fmt.Println(strings.TrimSpace(strings.TrimSuffix(kib, "kB")))
+	program, _ := os.Readlink("/proc/self/exe")
+	smaps, err := os.ReadFile("/proc/self/smaps")
+	sum, isProgram := 0, false
+	for line := range strings.Lines(string(smaps)) {
+		var kib int
+		if _, err := fmt.Sscanf(line, "Rss: %d", &kib); err == nil && !isProgram {
+			sum += kib
+		} else if !strings.HasSuffix(strings.Fields(line)[0], ":") { // a mapping begins
+			isProgram = strings.Contains(line, program)
 		}
 	}
+	fmt.Println(sum)
 	runtime.KeepAlive(s)
 	if err != nil {
 		os.Exit(1)
