@@ -48,7 +48,7 @@ func idle(dir string) {
 	os.Exit(0)
 }
 
-// TestIdleMemory limits the memory of a process with an open directory that is not in use to 60 MB.
+// TestIdleMemory limits the memory of a process with an open directory that is not in use to 40 MB.
 func TestIdleMemory(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
@@ -62,8 +62,8 @@ func TestIdleMemory(t *testing.T) {
 	}
 	require.NoError(t, cmd.Wait())
 	t.Logf("%d KiB", kib)
-	if kib == 0 || kib > 60_000_000/1024 {
-		t.Errorf("an idle process takes %d KiB, want some, and at most 60 MB", kib)
+	if kib == 0 || kib > 40_000_000/1024 {
+		t.Errorf("an idle process takes %d KiB, want some, and at most 40 MB", kib)
 	}
 }
 
