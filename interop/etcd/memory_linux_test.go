@@ -36,7 +36,10 @@ const (
 	plannedMemory = 2*valueBytes + 200_000_000
 	// plannedSocket is what the manual adds for each slow reader.
 	plannedSocket = 250_000
-	largeWriters  = 8
+	// plannedReceiveBuffer is the net.ipv4.tcp_rmem that plannedMemory covers. The manual adds
+	// what a kernel allows beyond it.
+	plannedReceiveBuffer = 6 << 20
+	largeWriters         = 8
 )
 
 // memoryLimit kills servers that exceed a limit, as the kernel does in a container. It counts
@@ -100,7 +103,8 @@ func (l *memoryLimit) enforce(ctx context.Context) {
 			used := anonymous<<10 + queued.(int)
 			l.peak = max(l.peak, used)
 			if used > l.bytes {
-				l.t.Errorf("a member has used %d MB, and is killed", used/1e6)
+				l.t.Errorf("a member has used %d MB, %d of them in sockets, and is killed",
+					used/1e6, queued.(int)/1e6)
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 				return true
 			}
@@ -117,7 +121,7 @@ func (l *memoryLimit) measureSockets(ctx context.Context) {
 		pids := slices.Clone(l.pids)
 		l.mu.Unlock()
 		for _, pid := range pids {
-			n, _ := peers.SocketBytes(pid) // the member may have been killed
+			n, _ := peers.SocketBytesUpTo(pid, plannedReceiveBuffer) // it may have been killed
 			l.queued.Store(pid, int(n))
 		}
 	}
