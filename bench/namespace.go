@@ -11,8 +11,8 @@ const namespaceVariable = "ZEBU_BENCH_NAMESPACE"
 
 func inNamespace() bool { return os.Getenv(namespaceVariable) != "" }
 
-// runInNamespace runs this command again with the MTU of a real network, and Linux's default limits
-// for socket buffers. The loopback interface's MTU would make the buffers much larger.
+// runInNamespace runs this command again with the MTU of a real network, and fixed limits for
+// socket buffers. The loopback interface's MTU would make the buffers much larger.
 func (r *runner) runInNamespace(ctx context.Context, zebu string) error {
 	const script = `ip link set lo up mtu 1500
 		echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem
