@@ -23,6 +23,9 @@ import org.apache.flink.streaming.api.functions.sink.v2.DiscardingSink;
 public class Driver extends Application {
     record Checkpoint(String server, long id) {}
 
+    /** An attempt at work fails if no checkpoint completes in this time. */
+    static final int CHECKPOINT_MILLIS = 5_000;
+
     final List<Checkpoint> checkpoints = new ArrayList<>(); // by unit
     RestClusterClient<String> client;
     JobID job;
@@ -91,17 +94,24 @@ public class Driver extends Application {
         return get(server, "jobs/" + job + "/checkpoints").path("latest");
     }
 
+    /** Waits for the next checkpoint, because the job takes them at its own pace. */
     void work(int unit) throws Exception {
-        String server = active();
-        JsonNode latest = latest(server);
-        if (server.equals(FIRST) && latest.hasNonNull("restored")) {
-            throw new AssertionError("the job has restarted from " + latest.get("restored"));
+        long previous = unit == 0 ? 0 : checkpoints.get(unit - 1).id;
+        for (long began = System.nanoTime(); ; Thread.sleep(100)) {
+            String server = active();
+            JsonNode latest = latest(server);
+            if (server.equals(FIRST) && latest.hasNonNull("restored")) {
+                throw new AssertionError("the job has restarted from " + latest.get("restored"));
+            }
+            long id = latest.path("completed").path("id").asLong();
+            if (id > previous) {
+                checkpoints.add(new Checkpoint(server, id));
+                return;
+            }
+            if ((System.nanoTime() - began) / 1_000_000 > CHECKPOINT_MILLIS) {
+                throw new IllegalStateException("no checkpoint after " + previous);
+            }
         }
-        long id = latest.path("completed").path("id").asLong();
-        if (id <= (unit == 0 ? 0 : checkpoints.get(unit - 1).id)) {
-            throw new IllegalStateException("no new checkpoint yet");
-        }
-        checkpoints.add(new Checkpoint(server, id));
     }
 
     String active() throws Exception {
