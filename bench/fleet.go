@@ -49,7 +49,7 @@ func fleetCommand() *cobra.Command {
 	return cmd
 }
 
-const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and Linux's default socket buffers. Runs
+const fleetMethod = `Synthetic workloads on three servers, with an MTU of 1,500 and socket buffers of up to 6 MiB. Runs
 per workload: %d; figures are medians. ZooKeeper's heap is 512 MB, and 5 GB for the registry. Memory
 is that of the largest server. The quiet client writes every 10 ms.
 
