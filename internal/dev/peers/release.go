@@ -21,6 +21,7 @@ var Releases = []Release{
 	{"0.6.0", "becf8bc961ee78c4796e7eb16cb497c75afd0da4"},
 	{"0.7.0", "01a1438b337779cb8bd037fc4fc7c4a5eb9441b2"},
 	{"0.8.0", "70f51f556a8013de311e7db1f48bd32833061e28"},
+	{"0.9.0", "86b7fbfb718f63aee70c313ab127b86799d411b1"},
 }
 
 // PreviousZebu returns zebu 0.1.0.
