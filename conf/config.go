@@ -111,6 +111,9 @@ type Session struct {
 	// CloseTxn (closeSessionTxn.enabled) includes the paths of a session's ephemeral nodes in its
 	// closeSession transaction.
 	CloseTxn bool
+	// DerivedPasswords (zebu.session.derivedPasswords) gives clients ZooKeeper's passwords, which
+	// follow from the session ids.
+	DerivedPasswords bool
 }
 
 // Limits contains the limits for connections and requests.

@@ -85,6 +85,7 @@ var clientKeys = []keyDef{
 	{name: "tickTime", value: func(c *Config) value { return intAtLeast(&c.TickTime, 1) }},
 	{name: "minSessionTimeout", value: func(c *Config) value { return intAtLeast(&c.Session.MinTimeout, -1) }},
 	{name: "maxSessionTimeout", value: func(c *Config) value { return intAtLeast(&c.Session.MaxTimeout, -1) }},
+	{name: "zebu.session.derivedPasswords", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Session.DerivedPasswords} }},
 	{name: "closeSessionTxn.enabled", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Session.CloseTxn} }},
 	{name: "maxClientCnxns", value: func(c *Config) value { return intAtLeast(&c.Limits.MaxClientCnxns, math.MinInt32) }},
 	{name: "maxCnxns", scope: asProperty, value: func(c *Config) value { return intAtLeast(&c.Limits.MaxCnxns, math.MinInt32) }},
