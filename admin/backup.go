@@ -105,11 +105,7 @@ func (b *backups) serve(r *http.Request, out *streamWriter, w *backup.Writer, se
 	if err != nil || userErr != nil {
 		return errBackupRequest
 	}
-	q.Authorize = func() error {
-		err := b.checkAccess(r, v)
-		q.OnlyAs = v.OnlyAs
-		return err
-	}
+	q.Authorize = func() error { return b.checkAccess(r, v) }
 	if v.Event.Target == "position" { // that has no data
 		return b.send(r.Context(), q, w, send)
 	}
@@ -140,11 +136,8 @@ func (b *backups) checkAccess(r *http.Request, v *guard.Visit) error {
 		return fmt.Errorf("%w: web pages cannot take backups", backup.ErrDenied)
 	}
 	err := b.Guard.Admit(r.Context(), guard.Backup, v)
-	refusal, refused := errors.AsType[*guard.Refusal](err)
+	_, refused := errors.AsType[*guard.Refusal](err)
 	switch {
-	case refused && refusal.AuthLevel < guard.Anonymous:
-		return fmt.Errorf("%w: a backup needs an identity with all permissions on / (--auth)",
-			backup.ErrDenied)
 	case refused:
 		return fmt.Errorf("%w: %w", backup.ErrDenied, err)
 	case err == nil && b.NoSnapshot:

@@ -49,7 +49,7 @@ type command struct {
 	run            func(*commands, *request) reply
 }
 
-// open is the need of ZooKeeper's commands that never need authentication.
+// open is the need of ZooKeeper's commands that show no data, secret or client.
 const open = guard.Nothing
 
 // table contains all commands in the order of their primary names.
@@ -58,12 +58,12 @@ var table = []*command{
 	{
 		names:   []string{"connection_stat_reset", "crst"},
 		mutates: true,
-		need:    open,
+		need:    guard.Diagnostics,
 		run:     connectionStatReset,
 	},
-	{names: []string{"connections", "cons"}, need: guard.Sessions, run: connections},
+	{names: []string{"connections", "cons"}, need: guard.Diagnostics, run: connections},
 	{names: []string{"dirs"}, need: open, run: dirs},
-	{names: []string{"dump"}, need: guard.Sessions, run: dump},
+	{names: []string{"dump"}, need: guard.Diagnostics, run: dump},
 	orderCommand("end_session", orders.EndSession),
 	{
 		names:          []string{"environment", "env", "envi"},
@@ -78,7 +78,11 @@ var table = []*command{
 		run:            getTraceMask,
 	},
 	{names: []string{"hash"}, need: open, run: hash},
-	{names: []string{"initial_configuration", "icfg"}, need: open, run: initialConfiguration},
+	{
+		names: []string{"initial_configuration", "icfg"},
+		need:  guard.Diagnostics,
+		run:   initialConfiguration,
+	},
 	{names: []string{"is_read_only", "isro"}, need: open, run: isReadOnly},
 	{names: []string{"last_snapshot", "lsnp"}, need: open, run: lastSnapshot},
 	{names: []string{"leader", "lead"}, need: open, run: leader},
@@ -87,7 +91,7 @@ var table = []*command{
 	{
 		names:   []string{"move_leader"},
 		method:  http.MethodPost,
-		need:    guard.Leadership,
+		need:    guard.Administration,
 		audit:   audit.MoveLeader,
 		mutates: true,
 		run:     moveLeader,
@@ -95,7 +99,7 @@ var table = []*command{
 	{
 		names:   []string{"observer_connection_stat_reset", "orst"},
 		mutates: true,
-		need:    open,
+		need:    guard.Diagnostics,
 		run:     observerStatReset,
 	},
 	{names: []string{"observers", "obsr"}, need: open, run: observers},
@@ -103,7 +107,7 @@ var table = []*command{
 	{
 		names:   []string{"restore", "rest"},
 		method:  http.MethodPost,
-		need:    guard.Restore,
+		need:    guard.Administration,
 		audit:   audit.Restore,
 		mutates: true,
 		run:     restore,
@@ -115,36 +119,36 @@ var table = []*command{
 		names:          []string{"set_trace_mask", "stmk"},
 		noServingCheck: true,
 		mutates:        true,
-		need:           open,
+		need:           guard.Diagnostics,
 		run:            setTraceMask,
 	},
 	{
 		names:   []string{"shed_connections", "shed"},
 		method:  http.MethodPost,
-		need:    guard.Settings,
+		need:    guard.Administration,
 		audit:   audit.Shed,
 		mutates: true,
 		run:     shedConnections,
 	},
 	{
 		names:   []string{"snapshot", "snap"},
-		need:    guard.Snapshot,
+		need:    guard.Administration,
 		audit:   audit.Snapshot,
 		mutates: true,
 		run:     snapshot,
 	},
-	{names: []string{"stat_reset", "srst"}, mutates: true, need: open, run: statReset},
-	{names: []string{"stats", "stat"}, need: open, run: stats},
+	{names: []string{"stat_reset", "srst"}, mutates: true, need: guard.Diagnostics, run: statReset},
+	{names: []string{"stats", "stat"}, need: guard.Diagnostics, run: stats},
 	{
 		names:          []string{"system_properties", "sysp"},
 		noServingCheck: true,
-		need:           open,
+		need:           guard.Diagnostics,
 		run:            systemProperties,
 	},
 	{names: []string{"voting_view"}, need: open, run: votingView},
 	{names: []string{"watch_summary", "wchs"}, need: open, run: watchSummary},
-	{names: []string{"watches", "wchc"}, need: guard.Sessions, run: watches},
-	{names: []string{"watches_by_path", "wchp"}, need: guard.Sessions, run: watchesByPath},
+	{names: []string{"watches", "wchc"}, need: guard.Diagnostics, run: watches},
+	{names: []string{"watches_by_path", "wchp"}, need: guard.Diagnostics, run: watchesByPath},
 	{names: []string{"zabstate"}, noServingCheck: true, need: open, run: zabState},
 }
 
@@ -273,9 +277,7 @@ func (c *commands) run(r *request, name string) (reply, string) {
 		return reply{err: status.ErrNotServing}, name
 	}
 	r.visit = newVisit(r.Request, cmd.audit)
-	if cmd.need == guard.Leadership || cmd.need == guard.Orders {
-		_ = r.visit.ReadEtcdUser(r.Request) // an invalid header names no user
-	}
+	_ = r.visit.ReadEtcdUser(r.Request) // an invalid header names no user
 	if refusal := refusalForWebPage(r.Request, c.Guard.Names); cmd.mutates && refusal != "" {
 		c.Guard.Record(r.visit, audit.Failure)
 		return reply{code: http.StatusForbidden, err: refusal}, name

@@ -24,7 +24,7 @@ func defaultGuard(o Options) *guard.Guard {
 	}
 	inspect := func(_ context.Context, need guard.Need, v *guard.Visit, f *guard.Facts) error {
 		f.AuthLevel = authLevelAt(o.Report, v)
-		if need == guard.Reports || need == guard.Profiles {
+		if need == guard.Reports || need == guard.Diagnostics {
 			f.AuthLevel = guard.NamedSecret
 		}
 		return nil
@@ -60,21 +60,21 @@ func newVisit(r *http.Request, op audit.Operation) *guard.Visit {
 	return v
 }
 
-// refusalReply returns the reply for an error of the guard, with ZooKeeper's texts if it has any.
+// refusalReply returns the reply for an error of the guard, which begins with ZooKeeper's text.
 func refusalReply(err error) reply {
 	out := reply{code: http.StatusForbidden, recorded: true}
 	refusal, ok := errors.AsType[*guard.Refusal](err)
-	switch {
-	case !ok:
+	if !ok {
 		out.code, out.err = http.StatusServiceUnavailable, err.Error()
-	case refusal.AuthLevel == guard.NoCredentials:
-		out.code, out.err = http.StatusUnauthorized, "Auth info is missing for the command"
-	case refusal.AuthLevel == guard.BadCredentials:
-		out.code, out.err = http.StatusUnauthorized, "Not authenticated"
-	case refusal.AuthLevel == guard.NoPermission:
-		out.err = "Not authorized"
-	default:
-		out.err = "Not authorized: " + refusal.Text
+		return out
 	}
+	out.err = "Not authorized"
+	switch refusal.AuthLevel {
+	case guard.NoCredentials:
+		out.code, out.err = http.StatusUnauthorized, "Auth info is missing for the command"
+	case guard.BadCredentials:
+		out.code, out.err = http.StatusUnauthorized, "Not authenticated"
+	}
+	out.err += ": " + refusal.Text
 	return out
 }

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +22,6 @@ import (
 	"zebu/internal/access/guard"
 	"zebu/internal/client"
 	"zebu/internal/console"
-	"zebu/internal/data/backup"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
@@ -40,7 +37,7 @@ func TestCommandsHaveANeed(t *testing.T) {
 		if c.need == 0 || (isOwn && c.need == open) {
 			t.Errorf("%s: choose its need in package guard", c.names[0])
 		}
-		if c.need > guard.Reports && c.need != guard.Sessions && c.audit == "" {
+		if c.need > guard.Diagnostics && c.audit == "" {
 			t.Errorf("%s: choose its name in the audit log", c.names[0])
 		}
 	}
@@ -67,6 +64,7 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 	c.DataLogDir, c.Log.PreAlloc, c.Log.ForceSync = c.DataDir, 1<<16, false
 	c.Client.Addr, c.Etcd.Addr, c.Auth.SuperDigest = conf.Address("127.0.0.1",
 		0), conf.HostPort{}, superDigest
+	c.Admin.Anonymous = conf.AnonymousDeny // as with any configuration file
 	if adjust != nil {
 		adjust(c)
 	}
@@ -113,9 +111,19 @@ var guardedRoutes = map[string]string{
 	"shed":     "POST /commands/shed",
 	"pprof":    "GET /debug/pprof/cmdline",
 	"list":     "POST /console/api/znode/list",
+	"stat":     "GET /commands/stat",
 }
 
-const allRoutes = "snapshot restore backup position level pprof list"
+const (
+	adminRoutes = "snapshot restore backup position level pprof stat"
+	allRoutes   = adminRoutes + " list"
+)
+
+func withAuto(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousAuto }
+
+func withAllow(c *conf.Config) { c.Admin.Anonymous, c.Admin.SuperOnly = conf.AnonymousAllow, false }
+
+func withRootACL(c *conf.Config) { c.Admin.SuperOnly = false }
 
 func (g *guarded) ask(v visitor, route string, body []byte) *httptest.ResponseRecorder {
 	return g.send(v, route, bytes.NewReader(body))
@@ -168,7 +176,7 @@ func (g *guarded) want(v visitor, refused, text string) {
 			g.t.Errorf("%s for %+v: %d %.300q, want 403 with %q", name, v, w.Code, w.Body, text)
 		}
 	}
-	for _, command := range []string{"ruok", "mntr", "stat"} {
+	for _, command := range []string{"ruok", "mntr", "srvr", "zabstate"} {
 		w := g.ask(v, "GET /commands/"+command, nil)
 		assert.Equal(g.t, http.StatusOK, w.Code, "%s for %+v", command, v)
 	}
@@ -203,7 +211,10 @@ var (
 const asOwner = "digest test:test"
 
 func TestForeignHost(t *testing.T) {
-	g := startGuarded(t, func(c *conf.Config) { c.Admin.HostNames = []string{"zk.example"} })
+	g := startGuarded(t, func(c *conf.Config) {
+		withAllow(c)
+		c.Admin.HostNames = []string{"zk.example"}
+	})
 	hostname, err := os.Hostname()
 	require.NoError(t, err)
 	for _, host := range []string{"localhost", "[::1]", "ZK.example.", hostname} {
@@ -225,33 +236,31 @@ func TestClientPortWithCertificates(t *testing.T) {
 	tlsOnly := func(c *conf.Config) {
 		c.Client.Addr, c.Client.SecureAddr = conf.HostPort{}, conf.Address("127.0.0.1", 0)
 		c.SSL.KeyStore.Location, c.SSL.TrustStore.Location = dir, dir
+		withAuto(c)
 	}
 	g := startGuarded(t, tlsOnly)
-	g.want(visitor{}, allRoutes, conf.AnonymousKey)
-	g.want(visitor{auth: "x509", cert: certstest.Client(t, others, "app")}, allRoutes,
-		"certificate")
-	g.want(visitor{auth: "x509", cert: certstest.Client(t, clients, "app")}, "", "")
-
-	// These are the remedies that the refusal names.
+	g.want(visitor{}, allRoutes, conf.SuperDigestKey)
+	g.want(visitor{auth: "x509", cert: certstest.Client(t, others, "app")}, allRoutes, "")
+	g.want(visitor{auth: "x509", cert: certstest.Client(t, clients, "app")}, adminRoutes, "")
 	g.want(visitor{auth: asSuper}, "", "")
-	g.want(visitor{auth: asOwner}, allRoutes, "the ACL of /")
-	g.setACL("/", anyoneAll, ownerAll)
-	g.want(visitor{auth: asOwner}, "", "")
 	startGuarded(t, func(c *conf.Config) {
 		tlsOnly(c)
-		c.Admin.Anonymous = conf.AnonymousAllow
+		withAllow(c)
 	}).want(visitor{}, "", "")
 }
 
 func TestClientPortWithAuthentication(t *testing.T) {
-	requireSASL := func(c *conf.Config) { c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"} }
+	requireSASL := func(c *conf.Config) {
+		withAuto(c)
+		c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"}
+	}
 	g := startGuarded(t, requireSASL)
-	g.want(visitor{auth: "digest made:up"}, allRoutes, conf.AnonymousKey)
+	g.want(visitor{auth: "digest made:up"}, allRoutes, conf.SuperDigestKey)
 	g.want(visitor{auth: asSuper}, "list", "enforce.auth.schemes")
 
 	g = startGuarded(t, func(c *conf.Config) {
 		requireSASL(c)
-		c.Admin.Anonymous = conf.AnonymousAllow
+		withAllow(c)
 	})
 	g.want(visitor{}, "", "")
 	w := g.ask(visitor{}, "POST /console/api/znode/create", []byte(`{"Path":"/a"}`))
@@ -259,51 +268,30 @@ func TestClientPortWithAuthentication(t *testing.T) {
 }
 
 func TestClientPortOnLoopback(t *testing.T) {
-	g := startGuarded(t, func(c *conf.Config) { c.Tree.SkipACL = true })
-	v := visitor{from: otherHost, at: "192.0.2.1"}
-	g.want(v, allRoutes, "no client port listens at 192.0.2.1")
+	g := startGuarded(t, withAuto)
+	g.want(visitor{}, adminRoutes, conf.SuperDigestKey)
+	g.want(visitor{from: otherHost, at: "192.0.2.1"}, allRoutes, conf.SuperDigestKey)
+}
+
+func TestSkipACLNamesNoAdministrator(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Tree.SkipACL, c.Admin.SuperOnly = true, false })
 	g.setACL("/", ownerAll)
-	g.want(v, allRoutes, conf.AnonymousKey) // skipACL names no identity
-	v.auth = asOwner
-	g.want(v, "", "")
+	g.want(visitor{}, allRoutes, conf.SuperDigestKey)
+	g.want(visitor{auth: asOwner}, "", "")
 }
 
-func TestZnodeShutsVisitorOut(t *testing.T) {
-	g := startGuarded(t, nil)
-	const whole = "snapshot restore backup position"
-	remote := visitor{from: otherHost}
-	g.want(remote, "", "")
-	g.setACL("/a", anyoneRead)
-	g.want(remote, "restore", conf.AnonymousKey)
-	g.setACL("/a", anyoneRead, ownerAll) // a snapshot has the hash of the password
-	g.want(remote, whole, "the ACL of a znode")
-	g.setACL("/a", ownerAll)
-	g.want(remote, whole, "the ACL of a znode")
-	g.want(visitor{}, "", "")
-	g.want(visitor{from: otherHost, auth: asOwner}, "", "")
-	g.setACL("/a", grant(proto.PermAll, "ip", otherHost))
-	g.want(visitor{from: otherHost, auth: "digest made:up"}, "", "")
-	g.want(visitor{from: "192.0.2.10"}, whole, "the ACL of a znode")
-	g.setACL("/a", anyoneAll)
-	g.want(visitor{from: "192.0.2.10"}, "", "")
-}
+// While the ACL of / has its default, any client can name itself there.
+func TestRootACLNamesAdministratorsOnlyIfChosen(t *testing.T) {
+	for _, acl := range [][]proto.ACL{{anyoneAll, ownerAll}, {anyoneRead, ownerAll}} {
+		g := startGuarded(t, nil)
+		g.setACL("/", acl...)
+		g.want(visitor{auth: asOwner}, allRoutes, conf.SuperOnlyKey+"=false")
+		g.want(visitor{auth: asSuper}, "", "")
 
-// The log has ACLs and data of the past.
-func TestLogShutsVisitorOut(t *testing.T) {
-	g := startGuarded(t, nil)
-	remote := visitor{from: otherHost}
-	position := g.ask(remote, guardedRoutes["position"], nil).Body.String()
-	at := regexp.MustCompile(`"zxid":"?(\w+)"?,.*"token":"(\w+)"`).FindStringSubmatch(position)
-	require.NotNil(t, at, "position: %q", position)
-	route := fmt.Sprintf("GET %slog?zxid=%s&token=%s", backup.Path, at[1], at[2])
-	g.setACL("/open", anyoneAll)
-	require.Contains(t, g.ask(remote, route, nil).Body.String(), "/open",
-		"the log of an open server")
-	g.setACL("/secret", ownerAll)
-	g.setACL("/secret", anyoneAll)
-	for v, gets := range map[visitor]bool{remote: false, {}: true, {from: otherHost, auth: asOwner}: true} {
-		log := g.ask(v, route, nil).Body.String()
-		assert.Equal(t, gets, strings.Contains(log, ownerAll.ID.ID), "%+v: %q", v, log)
+		g = startGuarded(t, withRootACL)
+		g.want(visitor{auth: asOwner}, allRoutes, "the ACL of / names")
+		g.setACL("/", acl...)
+		g.want(visitor{auth: asOwner}, "", "")
 	}
 }
 
@@ -316,43 +304,20 @@ func (f readerFunc) Read([]byte) (int, error) {
 }
 
 func TestRestoreThatLosesItsPermission(t *testing.T) {
-	g := startGuarded(t, nil)
+	g := startGuarded(t, withAllow)
 	var snapshot bytes.Buffer
 	_, err := g.server.WriteSnapshot(&snapshot)
 	require.NoError(t, err)
-	restrict := readerFunc(func() { g.setACL("/locked", ownerAll) })
+	restrict := readerFunc(func() { g.setACL("/", ownerAll) })
 	body := io.MultiReader(io.LimitReader(&snapshot, 20), restrict, &snapshot)
 	w := g.send(visitor{from: otherHost}, guardedRoutes["restore"], body)
 	assert.Equal(t, http.StatusForbidden, w.Code, "%s", w.Body)
 }
 
-func TestDenyAnonymous(t *testing.T) {
-	g := startGuarded(t, func(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousDeny })
-	g.want(visitor{}, allRoutes, conf.AnonymousKey)
-	g.want(visitor{auth: asSuper}, "", "")
-}
-
-// TestIsOpen also follows each remedy of the warning.
-func TestIsOpen(t *testing.T) {
-	g := startGuarded(t, func(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousAllow })
-	all, loopback := netip.IPv6Unspecified(), netip.MustParseAddr("127.0.0.1")
-	if !g.guard.IsOpen(&g.cfg.Admin, all) || g.guard.IsOpen(&g.cfg.Admin, loopback) {
-		t.Error("it must be open on all addresses, and not on loopback")
-	}
-	for _, policy := range []string{conf.AnonymousAuto, conf.AnonymousDeny} {
-		other := *g.guard
-		other.Policy = policy
-		assert.False(t, other.IsOpen(&g.cfg.Admin, all),
-			"open with %s, although the client port listens on loopback", policy)
-	}
-	g.setACL("/", anyoneRead, ownerAll)
-	assert.False(t, g.guard.IsOpen(&g.cfg.Admin, all), "open with a restricted ACL")
-}
-
 func TestCommandLineIsHidden(t *testing.T) {
 	g := startGuarded(t, nil)
 	for _, path := range []string{"/debug/pprof/cmdline", "/debug/vars", "/commands/envi", "/commands/sysp"} {
-		w := g.ask(visitor{}, "GET "+path, nil)
+		w := g.ask(visitor{auth: asSuper}, "GET "+path, nil)
 		assert.NotContains(t, w.Body.String(), "-test.", path)
 	}
 }

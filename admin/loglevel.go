@@ -25,7 +25,7 @@ func setLogLevelCommand(method string) *command {
 		names:          []string{"log_level"},
 		method:         method,
 		noServingCheck: true,
-		need:           guard.Settings,
+		need:           guard.Administration,
 		audit:          audit.SetLogLevel,
 		mutates:        true,
 		run:            setLogLevel,

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ var eachPermission = []int32{
 // inspect returns the facts about a visitor from another host.
 func (g *guarded) inspect(need guard.Need, scheme, data string) guard.Facts {
 	remote := netip.MustParseAddr(otherHost)
-	f := guard.Facts{Remote: remote, Local: netip.MustParseAddr("192.0.2.1")}
+	f := guard.Facts{Local: netip.MustParseAddr("192.0.2.1")}
 	v := &guard.Visit{Scheme: scheme, Data: data, Remote: remote}
 	require.NoError(g.t, g.guard.Inspect(g.t.Context(), need, v, &f))
 	return f
@@ -58,7 +59,7 @@ func TestFourPermissionsAreNotEnough(t *testing.T) {
 			want, wantErr = guard.NamedSecret, nil
 		}
 		what := []any{"permissions %05b", granted}
-		assert.Equal(t, want, g.inspect(guard.Settings, "digest", "test:test").AuthLevel, what...)
+		assert.Equal(t, want, g.inspect(guard.Administration, "digest", "test:test").AuthLevel, what...)
 		assert.Equal(t, want, authLevelAt(report, &guard.Visit{Scheme: "digest", Data: "test:test"}), what...)
 		assert.Equal(t, want, authLevelAt(report, withCert), what...)
 		//nolint:staticcheck // programs may still call it
@@ -72,19 +73,17 @@ func TestOneNamedPermissionIsNotAnonymous(t *testing.T) {
 	g := startGuarded(t, nil)
 	for _, named := range eachPermission {
 		g.setACL("/", grant(proto.PermAll&^named, "world", "anyone"), proto.ACL{Perms: named, ID: ownerAll.ID})
-		assert.Equal(t, guard.NamedSecret, g.inspect(guard.Settings, "digest", "test:test").AuthLevel,
+		assert.Equal(t, guard.NamedSecret, g.inspect(guard.Administration, "digest", "test:test").AuthLevel,
 			"permission %05b", named)
 	}
 }
 
-// An anonymous visitor sees the members, or moves the leader, only if a client could.
+// An anonymous visitor sees the members only if a client could.
 func TestPermissionsOnTheConfiguration(t *testing.T) {
 	g := startGuarded(t, func(c *conf.Config) { c.Quorum.Reconfig = true })
 	for _, missing := range eachPermission {
 		g.setACL("/zookeeper/config", grant(proto.PermAll&^missing, "world", "anyone"))
 		assert.Equal(t, missing != proto.PermRead, g.server.RosterIsPublic(), "without %05b", missing)
-		assert.Equal(t, missing != proto.PermWrite, g.inspect(guard.Leadership, "ip", "").MayReconfigure,
-			"without %05b", missing)
 	}
 }
 
@@ -103,7 +102,7 @@ func TestDownloadEndsWithThePermission(t *testing.T) {
 		guardedRoutes["snapshot"], guardedRoutes["backup"], "GET /zebu/backup/log",
 	} {
 		for passed := 1; ; passed++ {
-			g := startGuarded(t, nil)
+			g := startGuarded(t, withAllow)
 			position := g.ask(visitor{}, guardedRoutes["position"], nil).Body.String()
 			route := download + "?token=" + regexp.MustCompile(`"token":"(.*?)"`).FindStringSubmatch(position)[1]
 			inspect, checks := g.guard.Inspect, 0
@@ -129,7 +128,7 @@ func TestDownloadEndsWithThePermission(t *testing.T) {
 
 // Otherwise anyone could keep the backups from running.
 func TestRefusedBackupDoesNotUseUpTheRateLimit(t *testing.T) {
-	g := startGuarded(t, nil)
+	g := startGuarded(t, withRootACL)
 	g.handler = Handler(Options{Report: g.server.Report(), Guard: g.guard, RateInterval: 1000 * time.Hour})
 	g.setACL("/", ownerAll)
 	assert.Equal(t, http.StatusForbidden, g.ask(visitor{}, guardedRoutes["backup"], nil).Code)
@@ -148,4 +147,15 @@ func TestAuthorizeAppliesEnforceAuth(t *testing.T) {
 	//nolint:staticcheck // programs may still call it
 	_, err := g.server.Authorize("digest", []byte("test:test"), netip.Addr{}, "")
 	assert.ErrorIs(t, err, proto.ErrSessionClosedRequireSASL)
+}
+
+// Metrics need no credentials, and some have the names of top-level znodes.
+func TestMetricsNameOnlyZnodesThatAnyoneMayList(t *testing.T) {
+	g := startGuarded(t, nil)
+	g.setACL("/tenant", anyoneAll)
+	for _, missing := range append(eachPermission, 0) {
+		g.setACL("/", grant(proto.PermAll&^missing, "world", "anyone"))
+		metrics := g.ask(visitor{}, "GET /commands/mntr", nil).Body.String()
+		assert.Equal(t, missing != proto.PermRead, strings.Contains(metrics, "tenant"), "without %05b", missing)
+	}
 }

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"io"
 	"net/http"
 	"net/http/pprof"
@@ -20,9 +19,9 @@ func addProfiles(mux *http.ServeMux, o Options) {
 	}
 	mux.HandleFunc(pprofPath+"/", func(w http.ResponseWriter, r *http.Request) {
 		v := newVisit(r, audit.Profile)
-		v.Scheme = cmp.Or(v.Scheme, "ip") // go tool pprof cannot send the header
+		_ = v.ReadEtcdUser(r) // an invalid header names no user
 		v.Event.Target = r.URL.Path
-		if err := o.Guard.Admit(r.Context(), guard.Profiles, v); err != nil {
+		if err := o.Guard.Admit(r.Context(), guard.Diagnostics, v); err != nil {
 			refused := refusalReply(err)
 			http.Error(w, refused.err, refused.code)
 			return

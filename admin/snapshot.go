@@ -65,7 +65,7 @@ func snapshot(c *commands, r *request) reply {
 		return out
 	}
 	// The snapshot may have data that was written after the visitor lost the permission.
-	if err := c.Guard.Admit(r.Context(), guard.Snapshot, r.visit); err != nil {
+	if err := c.Guard.Admit(r.Context(), guard.Administration, r.visit); err != nil {
 		_ = out.body.Close()
 		return refusalReply(err)
 	}
@@ -129,7 +129,7 @@ func restore(c *commands, r *request) reply {
 	start := time.Now()
 	body := &admittedReader{
 		r:     &deadlineReader{r: r.Body, rc: http.NewResponseController(r.w)},
-		admit: func() error { return c.Guard.Admit(r.Context(), guard.Restore, r.visit) },
+		admit: func() error { return c.Guard.Admit(r.Context(), guard.Administration, r.visit) },
 	}
 	zxid, err := c.Report.RestoreSnapshot(body)
 	if body.refusal != nil && err != nil {
@@ -149,16 +149,14 @@ func restore(c *commands, r *request) reply {
 type admittedReader struct {
 	r       io.Reader
 	admit   func() error
-	next    time.Time // the time of the next check
 	refusal error
 }
 
 // Read implements io.Reader.
 func (a *admittedReader) Read(b []byte) (int, error) {
 	n, err := a.r.Read(b)
-	if start := time.Now(); a.refusal == nil && start.After(a.next) {
+	if a.refusal == nil {
 		a.refusal = a.admit()
-		a.next = time.Now().Add(time.Since(start)) // a tree with many ACLs is slow to check
 	}
 	if a.refusal != nil {
 		return 0, a.refusal

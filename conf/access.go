@@ -13,29 +13,27 @@ const (
 	AnonymousKey = "zebu.admin.anonymous"
 	HostNamesKey = "zebu.admin.hostNames"
 	viewersKey   = "zebu.admin.viewers"
-	superOnlyKey = "zebu.admin.superOnly"
+	SuperOnlyKey = "zebu.admin.superOnly"
 	socketKey    = "zebu.admin.socket"
+
+	SuperDigestKey = "DigestAuthenticationProvider.superDigest"
 )
 
-// The values of [Admin.Anonymous]. They say what a visitor gets whom the ACL of / does not name.
+// The values of [Admin.Anonymous]. They say what a visitor gets who is no administrator.
 const (
-	AnonymousAuto  = "auto"  // what a client port would give; on this machine, snapshots too
-	AnonymousOwner = "owner" // the same, but those snapshots only for root and the server's user
+	AnonymousDeny  = "deny"  // no data
+	AnonymousAuto  = "auto"  // the znodes and keys that a client port would give
 	AnonymousAllow = "allow" // all that the ACL of / allows
-	AnonymousDeny  = "deny"  // nothing
 )
 
 var accessKeys = []keyDef{
 	{
 		name:  AnonymousKey,
 		scope: zebuKey,
-		value: func(c *Config) value {
-			values := []string{AnonymousAuto, AnonymousOwner, AnonymousAllow, AnonymousDeny}
-			return enumValue{&c.Admin.Anonymous, values, nil}
-		},
+		value: func(c *Config) value { return anonymousValue{&c.Admin.Anonymous} },
 	},
 	{
-		name:  superOnlyKey,
+		name:  SuperOnlyKey,
 		scope: zebuKey,
 		value: func(c *Config) value { return boolValue{&c.Admin.SuperOnly} },
 	},
@@ -56,6 +54,35 @@ var accessKeys = []keyDef{
 		scope: zebuKey,
 		value: func(c *Config) value { return boolValue{&c.Admin.Socket} },
 	},
+}
+
+// anonymousValue takes an unknown text for the safest value.
+type anonymousValue struct{ p *string }
+
+func (v anonymousValue) set(text string) error {
+	values := []string{AnonymousDeny, AnonymousAuto, AnonymousAllow}
+	if err := (enumValue{v.p, values, nil}).set(text); err != nil {
+		*v.p = AnonymousDeny
+		return surprise("this means deny: " + err.Error())
+	}
+	return nil
+}
+
+func (v anonymousValue) String() string { return *v.p }
+
+// resolveAccess lets the value allow turn superOnly off. If the two contradict each other, the
+// restriction wins.
+func (l *loader) resolveAccess() {
+	a := &l.c.Admin
+	_, isGiven := l.c.settings[SuperOnlyKey]
+	switch {
+	case a.Anonymous != AnonymousAllow:
+	case isGiven && a.SuperOnly:
+		a.Anonymous = AnonymousDeny
+		l.warnKey(Serious, AnonymousKey, "this means deny, because "+SuperOnlyKey+" is true")
+	default:
+		a.SuperOnly = false
+	}
 }
 
 // identitiesValue is a list of identities as in ACLs. Semicolons separate them, because the subject
@@ -81,13 +108,6 @@ func (v identitiesValue) set(text string) error {
 }
 
 func (v identitiesValue) String() string { return strings.Join(*v.p, ";") }
-
-// NeedsCredentials reports whether enforce.auth refuses clients that know no secret. The schemes ip
-// and digest accept every client.
-func (a *Auth) NeedsCredentials() bool {
-	return a.Enforce && !slices.Contains(a.EnforceSchemes, "ip") &&
-		!slices.Contains(a.EnforceSchemes, "digest")
-}
 
 func (l *loader) checkHostNames() {
 	for _, name := range l.c.Admin.HostNames {

@@ -265,8 +265,7 @@ type Admin struct {
 	PortUnification bool
 	ForceHTTPS      bool // admin.forceHttps: accept only HTTPS
 	NeedClientAuth  bool // admin.needClientAuth: clients need a certificate for HTTPS
-	// Anonymous (zebu.admin.anonymous) is [AnonymousAuto], [AnonymousOwner], [AnonymousAllow] or
-	// [AnonymousDeny].
+	// Anonymous (zebu.admin.anonymous) is [AnonymousDeny], [AnonymousAuto] or [AnonymousAllow].
 	Anonymous string
 	SuperOnly bool     // zebu.admin.superOnly: the ACL of / identifies no administrator
 	HostNames []string // zebu.admin.hostNames: further names of this server; "*" means all

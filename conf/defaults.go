@@ -47,7 +47,8 @@ func javaDefaults() *Config {
 		Snapshot:     true,
 		Restore:      true,
 		RateInterval: 5 * time.Minute,
-		Anonymous:    AnonymousAuto,
+		Anonymous:    AnonymousDeny,
+		SuperOnly:    true,
 		Socket:       true,
 	}
 	c.Metrics = Metrics{Addr: Address("", 7000), ExportJVM: true, needCert: true, wantCert: true}

@@ -57,7 +57,7 @@ func (d *keyDef) inZooCfg() bool { return d.scope != plainProperty }
 // isSecret reports whether the value of a key or property is secret and must not be printed.
 func isSecret(name string) bool {
 	n := strings.ToLower(name)
-	if strings.HasSuffix(n, "passwordpath") {
+	if strings.HasSuffix(n, "passwordpath") || strings.HasSuffix(n, ".derivedpasswords") {
 		return false
 	}
 	return strings.Contains(n, "password") || strings.Contains(n, "passwd") ||

@@ -36,6 +36,9 @@ const DefaultName = "built-in"
 // DefaultText returns the embedded zoo.cfg, which can serve as a template.
 func DefaultText() string { return string(defaultText) }
 
+// IsBuiltIn reports whether the configuration is the embedded one.
+func (c *Config) IsBuiltIn() bool { return c.SourceOf("dataDir").File == DefaultName }
+
 // Default returns the embedded default configuration: a server on the loopback address that needs
 // no file.
 func Default() *Config {
@@ -68,6 +71,7 @@ func Inspect(o Options) (*Config, Errors) {
 	case len(o.Args) > 0:
 		l.readArgs(o.Args)
 	case o.File == "":
+		l.c.Admin.Anonymous = AnonymousAuto // not in the text, which people copy into their files
 		l.readText(DefaultName, defaultText)
 	default:
 		text, err := textfile.ReadBytes(o.File)

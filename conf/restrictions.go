@@ -39,17 +39,15 @@ var restrictionPrefixes = []string{
 // ownRestrictions are zebu's own keys without which a server would be more open than intended. A
 // misspelt one stops the start. ZooKeeper's keys do not, because ZooKeeper ignores those too.
 var ownRestrictions = []string{
-	AnonymousKey, "etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
+	"etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
 	"etcd.clientCrlFile", "zebu.ssl.crlFile", "zebu.ssl.quorum.crlFile",
-	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname", socketKey, superOnlyKey,
+	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname", socketKey,
 }
 
 // intendedRestriction returns the one of ownRestrictions that an unknown key is a likely
 // abbreviation of, or "".
 func intendedRestriction(key string) string {
 	switch key = strings.ToLower(key); {
-	case strings.HasSuffix(key, ".anonymous"):
-		return AnonymousKey
 	case key == "ssl.crlfile":
 		return "zebu.ssl.crlFile"
 	case key == "ssl.quorum.crlfile":

@@ -52,15 +52,16 @@ func (c *Config) Properties() map[string]string {
 	return m
 }
 
-// redact returns the text of a properties file with secrets replaced.
+// redact returns the settings of a properties file, with secrets replaced. It leaves out comments,
+// which often contain earlier passwords.
 func redact(text string, props []property) string {
 	var b strings.Builder
-	done := 0
 	for _, p := range props {
 		if isSecret(p.key) {
-			b.WriteString(text[done:p.from] + p.key + "=" + hidden)
-			done = p.to
+			b.WriteString(p.key + "=" + hidden + "\n")
+		} else {
+			b.WriteString(text[p.from:p.to] + "\n")
 		}
 	}
-	return b.String() + text[done:]
+	return b.String()
 }

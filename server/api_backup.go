@@ -242,7 +242,7 @@ func (a *backupAPI) SendLog(ctx context.Context, r *backup.Request, w *backup.Wr
 			if err := authorize(); err != nil {
 				return err
 			}
-			if err := a.sendTxns(ctx, cursor, &p, r.OnlyAs, w); err != nil || !r.Follow {
+			if err := a.sendTxns(ctx, cursor, &p, w); err != nil || !r.Follow {
 				return err
 			}
 			if !sleep.For(ctx, backupInterval) {
@@ -254,24 +254,14 @@ func (a *backupAPI) SendLog(ctx context.Context, r *backup.Request, w *backup.Wr
 
 var errHistoryReplaced = errors.New("the server has replaced its history")
 
-// errProtectedTxn makes a client continue with a new snapshot, if the present tree allows that.
-var errProtectedTxn = fmt.Errorf("%w: it has a znode that this client may not read",
-	backup.ErrNoLog)
-
-// sendTxns sends the transactions up to p, and then p. If onlyAs is not nil, it stops before an ACL
-// that shuts these identities out: the node may be gone by now, but the log has its data.
+// sendTxns sends the transactions up to p, and then p.
 func (a *backupAPI) sendTxns(
-	ctx context.Context, c *storage.Cursor, p *backupPosition, onlyAs []proto.ID, w *backup.Writer,
+	ctx context.Context, c *storage.Cursor, p *backupPosition, w *backup.Writer,
 ) error {
 	if err := a.awaitLogged(ctx, p, p.Zxid); err != nil {
 		return err
 	}
-	err := c.Read(p.Zxid, func(txn []byte) error {
-		if onlyAs != nil && !a.mayReadTxn(txn, onlyAs) {
-			return errProtectedTxn
-		}
-		return w.Txn(txn)
-	})
+	err := c.Read(p.Zxid, w.Txn)
 	_, damaged := storage.CorruptionReason(err)
 	switch {
 	case a.store.Generation() != p.generation:
@@ -282,12 +272,6 @@ func (a *backupAPI) sendTxns(
 		return err
 	}
 	return w.Position(&p.Position)
-}
-
-func (a *backupAPI) mayReadTxn(txn []byte, ids []proto.ID) bool {
-	r := a.state.RLock()
-	defer a.state.RUnlock()
-	return r.Tree().MayReadTxn(txn, ids)
 }
 
 // awaitLogged waits until z is durable here. A member applies a transaction as soon as a quorum has

@@ -198,9 +198,6 @@ var backupEndings = map[string]struct {
 		b.denied.Store(true)
 		mustCreate(b.client, "/secret")
 	}, backup.ErrDenied},
-	"a node is hidden from the client": {func(b *backedUp) {
-		createSecret(b.client)
-	}, backup.ErrNoLog},
 	"the log cannot be read": {func(b *backedUp) {
 		b.failsLog.Store(true)
 		mustCreate(b.client, "/missed")
@@ -221,7 +218,6 @@ func TestContinuousBackupEndsWithAnError(t *testing.T) {
 		memnet.Run(t, name, func(t *testing.T) {
 			b := startBackedUp(t)
 			b.request.Follow = true
-			b.request.OnlyAs = []proto.ID{{Scheme: "digest", ID: "backup:x"}}
 			ctx, cancel := context.WithTimeout(t.Context(), 10*backupInterval)
 			defer cancel()
 			done := make(chan download, 1)

@@ -59,12 +59,6 @@ func (r *Report) Gauges() []Gauge {
 		gauges = append(gauges, Gauge{"tls_expires_in_days", int64(days)},
 			Gauge{"tls_overdue_certificates", r.overdueCertificates(time.Now())})
 	}
-	if r.AdminOpen != nil && s.Serving {
-		gauges = append(gauges, boolGauge("zebu_admin_open", r.AdminOpen()))
-	}
-	if r.AdminOpenLocally != nil && s.Serving {
-		gauges = append(gauges, boolGauge("zebu_admin_open_locally", r.AdminOpenLocally()))
-	}
 	if e := r.Ensemble(); e != nil && s.Mode != ReadOnly {
 		gauges = append(gauges, e.gauges()...)
 	}
@@ -119,12 +113,4 @@ func (r *Report) overdueCertificates(now time.Time) (n int64) {
 		}
 	}
 	return n
-}
-
-// boolGauge returns a gauge that is 1 or 0.
-func boolGauge(name string, set bool) Gauge {
-	if set {
-		return Gauge{name, int64(1)}
-	}
-	return Gauge{name, int64(0)}
 }

@@ -75,11 +75,6 @@ type Report struct {
 	Options
 	// TLS contains the certificates of all links. The code that creates a certs.Source adds it.
 	TLS certs.Links
-	// AdminOpen reports whether other machines get data from the AdminServer without credentials.
-	// It is nil if there is no AdminServer. It must be set before the server runs.
-	AdminOpen func() bool
-	// AdminOpenLocally is the same for any user of this machine, and znodes that ACLs protect.
-	AdminOpenLocally func() bool
 	// Traffic samples the requests and watch events of both APIs.
 	Traffic traffic.Recorder
 

@@ -23,7 +23,6 @@ type guardedTree struct {
 	*Tree
 	t       *testing.T
 	planner *Planner
-	lastTxn []byte
 }
 
 // newGuardedTree returns a tree in which only who has permissions at path.
@@ -50,8 +49,8 @@ func (g *guardedTree) write(ids []proto.ID, op proto.OpCode, body []byte) proto.
 func (g *guardedTree) run(r *Request) proto.ErrCode {
 	z := g.LastZxid() + 1
 	var res Result
-	g.lastTxn = g.planner.Plan(nil, r, z, 0)
-	apply(g.t, g.Tree, g.lastTxn, &res)
+	txn := g.planner.Plan(nil, r, z, 0)
+	apply(g.t, g.Tree, txn, &res)
 	g.planner.Applied(z)
 	for _, op := range res.Ops {
 		res.Err = firstError(res.Err, op.Err)
@@ -123,28 +122,11 @@ func TestNoClientWritesTheAdminActions(t *testing.T) {
 	}
 }
 
-// Snapshots, backups and exports must not give a client more than it could get node by node.
-func TestAccessToWholeTrees(t *testing.T) {
-	host := id("ip", "10.0.0.1")
-	// Without ADMIN, a client cannot read the password hash in a digest ACL.
-	for who, toRead := range map[proto.ID]int32{
-		host:  proto.PermRead,
-		alice: proto.PermRead | proto.PermAdmin,
-	} {
-		for granted := range proto.PermAll + 1 {
-			g, ids := newGuardedTree(t, "/p/n", who, granted), []proto.ID{who}
-			what := []any{"%s with permissions %05b", who.Scheme, granted}
-			mayRead := granted&toRead == toRead
-			assert.Equal(t, mayRead, g.MayReadAll(ids), what...)
-			assert.Equal(t, granted == proto.PermAll, g.MayChangeAll(ids), what...)
-			sub := g.Subtree("/p/n", ids)
-			assert.Equal(t, granted&proto.PermRead != 0, sub.Readable(sub.Top()), what...)
-
-			assert.Equal(t, mayRead, g.MayReadTxn(g.lastTxn, ids), what...)
-			create := createBody("/p/new", []proto.ACL{{Perms: granted, ID: who}})
-			require.Equal(t, proto.OK, g.write(super, proto.OpMulti, multiOf(proto.OpCreate, create)))
-			assert.Equal(t, mayRead, g.MayReadTxn(g.lastTxn, ids), what...)
-		}
+// An export must not give a client more than it could get node by node.
+func TestAccessToSubtrees(t *testing.T) {
+	for granted := range proto.PermAll + 1 {
+		sub := newGuardedTree(t, "/p/n", alice, granted).Subtree("/p/n", aliceIDs)
+		assert.Equal(t, granted&proto.PermRead != 0, sub.Readable(sub.Top()), "%05b", granted)
 	}
 }
 
@@ -169,26 +151,6 @@ func TestSubtreeHidesChildrenOfUnreadableNodes(t *testing.T) {
 		}
 		assert.ElementsMatch(t, tt.children, children, "%s for %v", tt.guarded, tt.ids)
 		assert.ElementsMatch(t, tt.descendants, descendants, "%s for %v", tt.guarded, tt.ids)
-	}
-}
-
-// A backup must not hand out a transaction whose ACL is unknown.
-func TestTruncatedTransactionIsUnreadable(t *testing.T) {
-	g := newGuardedTree(t, "/p/n", alice, proto.PermAll)
-	var h proto.TxnHeader
-	d := proto.NewDecoder(g.lastTxn)
-	h.Decode(&d)
-	setACL := proto.SetACLTxn{Path: "/p/n", ACL: g.ACL(g.Lookup("/p/n"))}
-	txn := setACL.Append(h.Append(nil))
-	for n := range len(txn) {
-		assert.False(t, g.MayReadTxn(txn[:n], nil), "%d bytes of a setACL", n)
-	}
-	h.Type = proto.OpMulti
-	create := (&proto.CreateTxn{Path: "/p/new", ACL: setACL.ACL}).Append(nil)
-	for n := range len(create) {
-		txn := proto.AppendInt32(proto.AppendInt32(h.Append(nil), 1), int32(proto.OpCreate))
-		txn = proto.AppendStr(txn, string(create[:n]))
-		assert.False(t, g.MayReadTxn(txn, nil), "%d bytes of a create in a multi", n)
 	}
 }
 

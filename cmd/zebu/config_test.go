@@ -12,7 +12,6 @@ import (
 
 	"zebu/conf"
 	"zebu/discovery"
-	"zebu/internal/access/guard"
 	"zebu/internal/dev/tooltest"
 	"zebu/internal/dev/zoocfg"
 	"zebu/internal/preflight"
@@ -103,31 +102,23 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 		secure    = "secureClientPort=2281 ssl.keyStore.location=/a ssl.trustStore.location=/a "
 		sasl      = plain + "sessionRequireClientSASLAuth=true authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider "
 		discovery = "discovery.httpPort=8500 discovery.from.1=curator:/services admin.enableServer=false "
-		open      = guard.OpenProblem
+		password  = "need the password of super"
 		shows     = "discovery exposes"
 	)
 	for lines, want := range map[string]string{
-		plain:                                   open,
-		plain + "admin.serverAddress=127.0.0.1": "",
-		plain + "zebu.admin.anonymous=deny":     "",
-		plain + "admin.enableServer=false":      "",
-		plain + "admin.snapshot.enabled=false":  open,
-		plain + "admin.snapshot.enabled=false admin.restore.enabled=false": "",
-		plain + "clientPortAddress=192.0.2.1":                              open,
-		loopback:                                                           "",
-		loopback + "etcd.clientPort=2379 etcd.clientPortAddress=0.0.0.0":   open,
-		secure:                                "",
-		secure + "ssl.clientAuth=want":        open,
-		secure + "zebu.admin.anonymous=allow": open,
-		sasl:                                  "",
-		plain + discovery:                     "",
-		secure + discovery:                    shows,
-		sasl + discovery:                      shows,
-		secure + loopback + discovery + "discovery.address=0.0.0.0": shows,
+		plain:                                   password,
+		plain + "admin.serverAddress=127.0.0.1": password,
+		plain + "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=": password,
+		plain + "zebu.admin.anonymous=allow":                                                  "",
+		plain + "admin.enableServer=false":                                                    "",
+		plain + discovery:                                                                     "",
+		secure + discovery:                                                                    shows,
+		sasl + discovery:                                                                      shows,
+		secure + loopback + discovery + "discovery.address=0.0.0.0":                           shows,
 	} {
 		file := zoocfg.WriteSettings(t, lines)
 		out, _ := run(t, "config", "check", "--other-machine", "--given", file)
-		for _, text := range []string{open, shows} {
+		for _, text := range []string{password, shows} {
 			if !strings.Contains(out, "Valid") || strings.Contains(out, text) != (text == want) {
 				t.Errorf("%s: want the warning %q:\n%s", lines, want, out)
 			}

@@ -33,11 +33,9 @@ func TestDoctor(t *testing.T) {
 		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 1, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
 		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
-		{[]string{"--config", config}, 1, "WARNING: access"},
-		{[]string{"--config", config}, 1, "zebu.admin.anonymous=owner"},
-		{[]string{"--config", config, "-Dzebu.admin.anonymous=deny"}, 0, "snapcount"},
+		{[]string{"--config", config}, 0, "snapcount"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "PROBLEM: migration"},
-		{[]string{"--config", config}, 1, "\nMigration: unknown. 2 of the voters"},
+		{[]string{"--config", config}, 0, "\nMigration: unknown. 2 of the voters"},
 		{[]string{"--config", config, "-Djute.maxbuffer=big"}, 1, "\nMigration: not ready."},
 		{[]string{"--config", config + ".missing"}, 2, "zoo.cfg.missing"},
 		{[]string{"--auth=secret"}, 2, "expected SCHEME:CREDENTIALS"},
@@ -58,7 +56,7 @@ func TestDoctor(t *testing.T) {
 
 func TestDoctorAsksServerForItsSettings(t *testing.T) {
 	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nskipACL=yes\n" +
-		"admin.serverAddress=127.0.0.1\nadmin.serverPort=0\nzebu.admin.anonymous=owner\n"
+		"admin.serverAddress=127.0.0.1\nadmin.serverPort=0\n"
 	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
 	const want = "the server: skipACL is yes"
 	if out, _ := run(t, "doctor", "--timeout=1m", addr); !strings.Contains(out, want) {

@@ -26,9 +26,12 @@ You can also signal the printed process ids: kill -STOP suspends a server, and k
 A majority of the servers must be running: 3 servers tolerate 1 failure, and 5
 tolerate 2. Observers serve clients but do not vote.
 
-With --tls, all ports use TLS. All except the AdminServer ports require client
-certificates, so with --admin any local user can access the data. The command
-creates the certificates; the client's is in DIR/client.
+With --tls, all ports use TLS. Clients need a certificate, except with --admin,
+because a browser has none. The command creates the certificates; the client's is in
+DIR/client.
+
+With --admin, the consoles show the data that no ACL protects. Their other pages
+need the password of the user super, which is in DIR/super.auth.
 
 DIR/N contains the files of server N: zoo.cfg, data and zebu.log. If you run the
 command again with the same DIR, it uses the same data, the same number of servers

@@ -13,8 +13,8 @@ import (
 )
 
 const ordersHelp = `On a member's host, root and the server's user need no password. Other callers
-must connect to an AdminServer as super, or as an identity listed in the ACL of /.
-With zebu.admin.superOnly, that ACL is ignored.
+must connect to an AdminServer as super. With zebu.admin.superOnly=false, an identity
+listed in the ACL of / also qualifies.
 
 Exit codes: 0 success, 1 error, 2 invalid command line.`
 

@@ -18,8 +18,9 @@ receives SIGTERM or SIGINT.
 
 Without a file the server keeps its data in ./zebu-data, and listens on three ports
 of 127.0.0.1: 2181 for ZooKeeper clients, 2379 for etcd clients, and 8080 for the
-AdminServer and the console. 'zebu config default' prints this configuration. PORT
-and DATADIR are the arguments of ZooKeeper's ZooKeeperServerMain.
+AdminServer and the console. 'zebu config default' prints this configuration. The
+password of the administrator, super, is then in ./zebu-data/super.auth. PORT and
+DATADIR are the arguments of ZooKeeper's ZooKeeperServerMain.
 
 The server reads all settings and Java system properties of ZooKeeper 3.9. It logs a
 warning for each one that has no effect. Set properties with -Dname=value, with the

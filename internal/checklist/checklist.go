@@ -25,7 +25,7 @@ const (
 	DataDirKey    = "dataDir"
 	DataLogDirKey = "dataLogDir"
 	CompactionKey = "etcd.autoCompactionRetention"
-	SuperOnlyKey  = "zebu.admin.superOnly"
+	SuperOnlyKey  = conf.SuperOnlyKey
 )
 
 const moveData = "The operating system deletes files there. Move the data to a directory such as " +

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -73,27 +72,32 @@ func (c *console) authorize(r *request, a access) error {
 	return nil
 }
 
-// authorizeHistory checks that the user may take a backup, which has the same old values.
-func (c *console) authorizeHistory(r *request) error {
+// authorizeHistory checks that the user may see old values. The ACLs of old znodes are not applied,
+// so their history is only for those who may take a backup.
+func (c *console) authorizeHistory(r *request, a access) error {
 	v := guard.NewVisit(r.Request, audit.Console)
 	v.Event.Target = r.URL.Path
 	_ = v.ReadEtcdUser(r.Request) // an invalid header names no user
-	err := c.Guard.Admit(r.ctx, guard.Backup, v)
+	need := guard.Backup
+	if a == readKeys || a == writeKeys {
+		need = guard.AllKeys
+	}
+	err := c.Guard.Admit(r.ctx, need, v)
 	refusal, isRefused := errors.AsType[*guard.Refusal](err)
+	isEtcdUser := need == guard.AllKeys && r.Header.Get(tokenHeader) != ""
 	switch {
 	case err == nil:
-		r.onlyAs = v.OnlyAs
 		c.Guard.Record(v, audit.Success)
-	case isRefused && strings.Contains(refusal.Text, "etcd user"):
+	case refusal == guard.ErrNeedsRoot, isRefused && isEtcdUser:
 		return &failure{http.StatusForbidden,
-			needsBackup + "sign in as an etcd user with the role root.", "etcd"}
+			hasOldValues + "sign in as an etcd user with the role root.", "etcd"}
 	case isRefused:
-		return &failure{http.StatusForbidden, needsBackup + refusal.Text + ".", "znode"}
+		return &failure{http.StatusForbidden, hasOldValues + refusal.Text + ".", "znode"}
 	}
 	return err
 }
 
-const needsBackup = "History includes old and deleted values, so it requires backup permissions: "
+const hasOldValues = "History includes old and deleted values: "
 
 // authorizePublic checks a call that needs no credentials. It sets r.ids if there are valid ones.
 func (c *console) authorizePublic(r *request) error {
@@ -107,22 +111,23 @@ func (c *console) authorizePublic(r *request) error {
 
 // authorizeSessions checks a call for what the commands connections, dump and watches show.
 func (c *console) authorizeSessions(r *request) error {
-	v := guard.NewVisit(r.Request, "")
-	err := c.Guard.Admit(r.ctx, guard.Sessions, v)
-	switch {
-	case err == nil:
-		return c.authorizePublic(r)
-	case v.Scheme == "":
-		return errSignIn
+	if err := c.admitToSessions(r); err != nil {
+		return c.explainRefusal(r, err)
 	}
-	return c.explainRefusal(r, err)
+	return c.authorizePublic(r)
+}
+
+func (c *console) admitToSessions(r *request) error {
+	v := guard.NewVisit(r.Request, "")
+	_ = v.ReadEtcdUser(r.Request) // an invalid header names no user
+	return c.Guard.Admit(r.ctx, guard.Diagnostics, v)
 }
 
 // explainRefusal replaces a refusal if the user is a viewer, or has not signed in.
 func (c *console) explainRefusal(r *request, err error) error {
 	v := guard.NewVisit(r.Request, "")
 	refusal, isRefused := errors.AsType[*guard.Refusal](err)
-	if !isRefused || v.Scheme == "" {
+	if !isRefused || refusal.AuthLevel == guard.NoCredentials {
 		return err
 	}
 	view := c.Guard.View(r.ctx, v)
@@ -131,8 +136,6 @@ func (c *console) explainRefusal(r *request, err error) error {
 		return errOnlyViewer
 	case r.hasSignedIn():
 		return err
-	case refusal.AuthLevel < guard.Anonymous:
-		return &failure{http.StatusForbidden, errSignIn.Text, "znode"}
 	}
 	return &failure{http.StatusForbidden, refusalFailure(refusal).Text, "znode"}
 }

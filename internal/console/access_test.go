@@ -190,7 +190,7 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 		f.want(viewer, name, nil, 403, "Viewers can see only", "!wrong")
 		f.want(wrong, name, nil, 403, "!Viewers can see only")
 	}
-	for need := guard.Profiles; need <= guard.Sessions; need++ {
+	for need := guard.Diagnostics; need <= guard.Clients; need++ {
 		local := netip.MustParseAddr("127.0.0.1")
 		v := &guard.Visit{Scheme: "digest", Data: "oncall:pw", Remote: local, Local: local}
 		if need != guard.KeysOfUser && f.Guard.Admit(t.Context(), need, v) == nil {

@@ -81,11 +81,10 @@ type console struct {
 // request is a call of the page.
 type request struct {
 	*http.Request
-	ctx    context.Context // has the etcd token, if there is one
-	ids    []proto.ID      // nil if the user has not signed in
-	view   guard.View      // is set for the access reports
-	visit  *guard.Visit    // is set for the access giveOrders
-	onlyAs []proto.ID      // is set for a job; see [guard.Visit]
+	ctx   context.Context // has the etcd token, if there is one
+	ids   []proto.ID      // nil if the user has not signed in
+	view  guard.View      // is set for the access reports
+	visit *guard.Visit    // is set for the access giveOrders
 }
 
 // New returns the handler of the console. It serves the page at /.

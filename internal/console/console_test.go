@@ -55,6 +55,7 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	c.DataDir = t.TempDir()
 	c.DataLogDir, c.Log.PreAlloc, c.Log.ForceSync = c.DataDir, 1<<20, false
 	c.Client.Addr, c.Etcd.Addr = conf.Address("127.0.0.1", 0), conf.Address("127.0.0.1", 0)
+	c.Admin.Anonymous, c.Admin.SuperOnly = conf.AnonymousAllow, false
 	f := &fixture{t: t, Options: Options{Config: c, Log: zap.NewNop()}}
 	for _, a := range adjust {
 		a(&f.Options)

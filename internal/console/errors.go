@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"zebu/internal/access/guard"
-	"zebu/internal/data/timetravel"
 	"zebu/proto"
 )
 
@@ -47,8 +46,6 @@ var knownErrors = []struct {
 	{proto.ErrNotEmpty, fail(http.StatusConflict, "The znode has children. Delete them first.")},
 	{proto.ErrInvalidACL, fail(http.StatusBadRequest,
 		"Invalid ACL: an identity is malformed, or its scheme is not enabled.")},
-	{timetravel.ErrProtected, &failure{http.StatusForbidden,
-		needsBackup + "the ACL of an earlier znode does not allow this.", "znode"}},
 	{proto.ErrBadVersion, errChanged},
 	{rpctypes.ErrGRPCUserEmpty, errEtcdSignIn},
 	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
@@ -89,8 +86,7 @@ func refusalFailure(r *guard.Refusal) *failure {
 	case guard.BadCredentials:
 		return fail(http.StatusUnauthorized, "Invalid credentials.")
 	case guard.NoPermission:
-		return &failure{http.StatusForbidden,
-			"The credentials are wrong, or do not have all permissions on the root znode.", "znode"}
+		return &failure{http.StatusForbidden, "Not authorized: " + r.Text + ".", "znode"}
 	}
 	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
 }

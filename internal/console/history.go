@@ -136,7 +136,7 @@ func parseZxid(text string) (proto.Zxid, error) {
 	return proto.Zxid(z), nil
 }
 
-// openHistory opens the committed part of this server's files, as far as the user may read it.
+// openHistory opens the committed part of this server's files.
 func (c *console) openHistory(j *job, limits timetravel.Live) (timetravel.Source, error) {
 	c.Server.ReadState(func(rep *replica.Replica) {
 		if limits.Committed == 0 || limits.Committed > rep.Applied() {
@@ -144,9 +144,6 @@ func (c *console) openHistory(j *job, limits timetravel.Live) (timetravel.Source
 		}
 	})
 	limits.Pace, limits.MaxBytes = j.pace, maxStateBytes
-	if !c.Config.Tree.SkipACL {
-		limits.OnlyAs = j.onlyAs
-	}
 	return timetravel.OpenLive(c.Config.DataDir, c.Config.DataLogDir, limits)
 }
 

@@ -43,7 +43,8 @@ func (j *job) pace() error {
 	return j.ctx.Err()
 }
 
-// jobCall returns the handler of a job. The user needs the rights of a backup in addition to a.
+// jobCall returns the handler of a job. In addition to a, the user must be allowed to see old
+// values.
 func jobCall[In any](c *console, a access, run func(*job, *In) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, hr *http.Request) {
 		ctx, cancel := context.WithCancel(hr.Context())
@@ -52,7 +53,7 @@ func jobCall[In any](c *console, a access, run func(*job, *In) (any, error)) htt
 		var in In
 		err := c.accept(w, j.request, a, &in)
 		if err == nil {
-			err = c.authorizeHistory(j.request)
+			err = c.authorizeHistory(j.request, a)
 		}
 		if err != nil {
 			writeError(w, err)

@@ -150,6 +150,7 @@ var (
 		"may be down, run Apache ZooKeeper or an older zebu, or have " +
 		"admin.serverAddress=127.0.0.1 or admin.enableServer=false")
 	errDown     = errors.New("it is down or unreachable from this server")
+	errRefused  = errors.New("it refuses you. Sign in with its password of super")
 	errNoAnswer = errors.New("its AdminServer returned no report. It may be down or firewalled, " +
 		"or require a client certificate (admin.needClientAuth)")
 )
@@ -193,6 +194,9 @@ func (c *console) askOther(
 		return errNoAnswer
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusForbidden && holdsAdminPort(m) {
+		return errRefused
+	}
 	if resp.StatusCode != http.StatusOK ||
 		json.NewDecoder(io.LimitReader(resp.Body, limit)).Decode(into) != nil {
 		return errNoAnswer

@@ -91,18 +91,18 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 }
 
 type znodeDetails struct {
-	Data       []byte           `json:"data"`
-	Version    int32            `json:"version"`
-	Children   int32            `json:"children"`
-	Czxid      string           `json:"czxid"`
-	Mzxid      string           `json:"mzxid"`
-	Ctime      proto.Millis     `json:"ctime"`
-	Mtime      proto.Millis     `json:"mtime"`
-	Owner      string           `json:"owner,omitempty"`
-	ACL        []aclEntry       `json:"acl,omitempty"`
-	ACLVersion int32            `json:"aclVersion"`
-	Pzxid      string           `json:"pzxid"`
-	Watches    page[watchEntry] `json:"watches"`
+	Data       []byte            `json:"data"`
+	Version    int32             `json:"version"`
+	Children   int32             `json:"children"`
+	Czxid      string            `json:"czxid"`
+	Mzxid      string            `json:"mzxid"`
+	Ctime      proto.Millis      `json:"ctime"`
+	Mtime      proto.Millis      `json:"mtime"`
+	Owner      string            `json:"owner,omitempty"`
+	ACL        []aclEntry        `json:"acl,omitempty"`
+	ACLVersion int32             `json:"aclVersion"`
+	Pzxid      string            `json:"pzxid"`
+	Watches    *page[watchEntry] `json:"watches,omitempty"` // only for administrators
 }
 
 type aclEntry struct {
@@ -117,7 +117,13 @@ func (c *console) getZnode(r *request, in *struct{ Path, Known string }) (_ any,
 		return nil, errPath
 	}
 	var d *znodeDetails
-	c.Server.ReadState(func(rep *replica.Replica) { d, err = describeZnode(rep, in.Path, r.ids) })
+	seesSessions := c.admitToSessions(r) == nil
+	c.Server.ReadState(func(rep *replica.Replica) {
+		d, err = describeZnode(rep, in.Path, r.ids)
+		if err == nil && seesSessions {
+			d.Watches = new(describeWatches(rep, rep.Watches().OnPath(in.Path, pageSize+1)))
+		}
+	})
 	if err == nil && d.Mzxid == in.Known {
 		d.Data = nil
 	}
@@ -145,7 +151,6 @@ func describeZnode(rep *replica.Replica, path string, ids []proto.ID) (*znodeDet
 		Pzxid:      st.Pzxid.String(),
 		Ctime:      st.Ctime,
 		Mtime:      st.Mtime,
-		Watches:    describeWatches(rep, rep.Watches().OnPath(path, pageSize+1)),
 	}
 	if st.EphemeralOwner != 0 {
 		d.Owner = st.EphemeralOwner.String()

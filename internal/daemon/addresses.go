@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
+	"zebu/internal/access/superpassword"
 	"zebu/internal/client/samehost"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/terminal"
@@ -58,6 +59,7 @@ func (d *Daemon) printClientAddresses(w io.Writer) {
 			d.etcd.addr(), terminal.ShellWord(d.etcdEndpoint())+etcdTLSFlags(c))
 	}
 	d.printConsoleURL(w)
+	fmt.Fprint(w, superpassword.Hint(d.passwordFile))
 	if c.File == "" {
 		fmt.Fprintln(w, "Press Ctrl-C to stop. 'zebu server --help' explains how to use a zoo.cfg.")
 	}

@@ -56,6 +56,8 @@ type Daemon struct {
 	httpPorts []*admin.Server
 	adminAddr net.Addr
 	sockets   *localSockets
+
+	passwordFile string // has the password of super, if the server has made it
 }
 
 // Open reserves the ports, restores the state, and then opens the ports. The caller must then call
@@ -98,6 +100,7 @@ func Open(o Options) (*Daemon, error) {
 	if d.etcd, err = d.openEtcd(keeper); err != nil {
 		return nil, d.abandon(err)
 	}
+	d.ensurePassword()
 	d.openHTTPPorts(o.Level)
 	d.server.AnnouncePorts(d.ports())
 	d.sockets = d.openSockets(o.Level)

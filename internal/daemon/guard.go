@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 
@@ -10,10 +9,10 @@ import (
 
 	"zebu/admin"
 	"zebu/internal/access/guard"
+	"zebu/internal/access/superpassword"
 	"zebu/internal/client/roster"
 	"zebu/internal/etcd/etcdflags"
 	"zebu/internal/security/origin"
-	"zebu/status"
 )
 
 // newGuard returns the guard of the AdminServer.
@@ -28,6 +27,19 @@ func (d *Daemon) newGuard() *guard.Guard {
 		}
 	}
 	return d.server.NewGuard(ports)
+}
+
+// ensurePassword gives a server without a configuration file an administrator. It must be called
+// before the server serves.
+func (d *Daemon) ensurePassword() {
+	if !d.cfg.IsBuiltIn() || !d.cfg.Admin.Enabled {
+		return
+	}
+	var err error
+	d.passwordFile, err = superpassword.Ensure(&d.cfg.Auth, d.cfg.DataDir)
+	if err != nil {
+		d.log.Warn("the console has no administrator", zap.Error(err))
+	}
 }
 
 // memberRoutes returns what 'zebu etcd' serves under /zebu/ on its client URLs, because it usually
@@ -78,15 +90,4 @@ func checkHost(next http.Handler, f *etcdflags.Flags, ownNames []string) http.Ha
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// reportOpenAdmin warns if the AdminServer is open to other machines. It also lets mntr show that,
-// because a change of ACLs can open or close it later.
-func (d *Daemon) reportOpenAdmin(report *status.Report, g *guard.Guard, at net.Addr) {
-	addr := guard.AddrOf(at)
-	report.AdminOpen = func() bool { return g.IsOpen(&d.cfg.Admin, addr) }
-	report.AdminOpenLocally = func() bool { return g.IsOpenLocally(&d.cfg.Admin, addr) }
-	if report.AdminOpen() {
-		d.log.Warn(guard.OpenProblem+". "+guard.OpenRemedy, zap.Stringer("address", at))
-	}
 }

@@ -92,7 +92,6 @@ func (d *Daemon) openAdmin(level *zap.AtomicLevel) (*admin.Server, error) {
 		}
 	}
 	d.adminAddr = s.Addr()
-	d.reportOpenAdmin(d.server.Report(), o.Guard, s.Addr())
 	return s, nil
 }
 

@@ -18,7 +18,7 @@ type Result struct {
 // Check checks a configuration, the files that it names, and this machine.
 func Check(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
-	warnOpenAdmin(c)
+	warnOfAdminPassword(c)
 	WarnOfLostOptions(c)
 	tls := checkCerts(c, time.Now())
 	errs = slices.Concat(errs, fileErrors(c), tls.apply(c), machineErrors(c))
@@ -28,7 +28,7 @@ func Check(o conf.Options) *Result {
 // CheckForOtherMachine checks only the configuration.
 func CheckForOtherMachine(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
-	warnOpenAdmin(c)
+	warnOfAdminPassword(c)
 	return &Result{Config: c, Errors: slices.DeleteFunc(errs, IsMissingMyID)}
 }
 

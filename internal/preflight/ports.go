@@ -6,7 +6,6 @@ import (
 
 	"zebu/conf"
 	"zebu/gateway"
-	"zebu/internal/access/guard"
 	"zebu/internal/security/certs"
 )
 
@@ -63,16 +62,32 @@ func CheckEtcdTLS(c *conf.Config) error {
 	return err
 }
 
-// warnOpenAdmin adds a warning if a server with this configuration and default ACLs is open.
-func warnOpenAdmin(c *conf.Config) {
-	if !guard.MayBeOpen(c) {
-		return
+const needsSuper = "console, remote backups and the AdminServer's commands about data or clients " +
+	"need the password of super"
+
+func isOnlyForSuper(c *conf.Config) bool {
+	return c.Admin.Enabled && c.Admin.SuperOnly && !c.IsBuiltIn()
+}
+
+func hasSuper(c *conf.Config) bool { return c.Auth.SuperDigest != "" || c.Auth.X509SuperUser != "" }
+
+// AdminPasswordNote says who needs the password of super. It returns "" if nobody does, or if there
+// is none, which causes a warning.
+func AdminPasswordNote(c *conf.Config) string {
+	if isOnlyForSuper(c) && hasSuper(c) {
+		return "the " + needsSuper
 	}
-	const key = "admin.serverAddress"
-	c.Warn(conf.Warning{
-		Source:   c.SourceOf(key),
-		Key:      key,
-		Message:  "while / has its default ACL, " + guard.OpenProblem + ". " + guard.OpenRemedy,
-		Severity: conf.Serious,
-	})
+	return ""
+}
+
+// warnOfAdminPassword says who will need a password that does not exist yet.
+func warnOfAdminPassword(c *conf.Config) {
+	if isOnlyForSuper(c) && !hasSuper(c) {
+		c.Warn(conf.Warning{
+			Source:   c.SourceOf(conf.SuperDigestKey),
+			Key:      conf.SuperDigestKey,
+			Message:  "is not set, but the " + needsSuper + ". See docs/production.md#2-add-a-password",
+			Severity: conf.Serious,
+		})
+	}
 }

@@ -86,7 +86,11 @@ func printValues(w io.Writer, c *conf.Config, given bool) error {
 	if slices.ContainsFunc(c.Warnings(), isPortInUse) {
 		mode += ", which can start when its ports are free"
 	}
-	_, err := fmt.Fprintf(w, "%v\nValid: %s.\n", table, mode)
+	note := AdminPasswordNote(c)
+	if note != "" {
+		note = "Note: " + note + ".\n"
+	}
+	_, err := fmt.Fprintf(w, "%v\n%sValid: %s.\n", table, note, mode)
 	return err
 }
 

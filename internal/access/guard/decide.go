@@ -14,23 +14,20 @@ type Need int
 
 // The needs of routes.
 const (
-	Nothing    Need = iota + 1 // ZooKeeper's commands without authentication, and static files
-	Reports                    // zebu's own reports of what these commands show
-	Profiles                   // pprof
-	Settings                   // changes of the log level
-	Znodes                     // single znodes, whose ACLs apply
-	Keys                       // single etcd keys while etcd's users are disabled
-	KeysOfUser                 // the same with a password or token, which the etcd API checks
-	Snapshot                   // all znodes
-	Restore                    // replaces all znodes
-	Backup                     // all znodes and all etcd keys
-	Orders                     // limits clients and ends sessions
-	Leadership                 // moves the leader
+	Nothing Need = iota + 1 // shows no data, secret or client, and changes nothing
+	Reports                 // the same for zebu's own routes, which check Host
+	// Diagnostics is for clients, sessions, settings and profiles, and for resetting counters. Its
+	// tools send no credentials, so the scheme ip is the default. It works on a server that hangs.
+	Diagnostics
+	Administration // snapshots, restores, the log level, shedding connections, moving the leader
+	Orders         // limits clients and ends sessions
+	Backup         // all znodes and all etcd keys, with their earlier values
+	Znodes         // single znodes, whose ACLs apply
+	Keys           // single etcd keys while etcd's users are disabled
+	KeysOfUser     // the same with a password or token, which the etcd API checks
+	AllKeys        // the earlier values of all etcd keys, and the clients that use them
 	// Clients is only for [Guard.View], which decides about the two APIs separately.
 	Clients
-	// Sessions is for the ids of sessions, with which a client can take them over, and for the
-	// paths of their ephemeral nodes and watches. [Guard.Admit] decides it by the policy.
-	Sessions
 )
 
 // AuthLevel is what the ACL of / says about a visitor's credentials.
@@ -43,7 +40,8 @@ const (
 	NoPermission             // a permission is missing
 	Anonymous                // only world:anyone or skipACL gives all permissions
 	NamedAddress             // the ACL names the visitor's address
-	NamedSecret              // the ACL names the password or certificate, or that is super
+	NamedSecret              // the ACL names the password or certificate
+	Super                    // the password or certificate is that of super
 )
 
 // Port is a port for clients of one of the APIs.
@@ -59,16 +57,13 @@ type Facts struct {
 	Names     []string // the host names of this server
 	SuperOnly bool     // the value of zebu.admin.superOnly
 
-	Host          string // see [HostToCheck]
-	Remote, Local netip.Addr
-	HTTPS         bool
-	AuthLevel     AuthLevel
+	Host      string     // see [HostToCheck]
+	Local     netip.Addr // the address to which the visitor has connected
+	HTTPS     bool
+	AuthLevel AuthLevel
 	// AtSocket is true if the visitor has come through the local socket, and so is root or the
-	// server's user. Unlike IsOwner, it is never true for a browser or a forwarded TCP port.
+	// server's user. It is never true for a browser or a forwarded TCP port.
 	AtSocket bool
-	// IsOwner is true if the visitor is a process of root or of the server's user on this machine.
-	// It is determined only for the policy owner and for the need [Orders].
-	IsOwner bool
 	// IsViewer is true if the visitor is in zebu.admin.viewers, or is another member. Only
 	// [Guard.View] uses it.
 	IsViewer bool
@@ -81,13 +76,9 @@ type Facts struct {
 	// LacksScheme is true if enforce.auth requires a scheme that the visitor has not used.
 	// CertificateIsScheme is true if x509 is sufficient.
 	LacksScheme, CertificateIsScheme bool
-	// ShutOut is true if the ACL of some znode forbids a part of the snapshot or the restore.
-	ShutOut bool
-	// MayReconfigure is true if a client port would accept the visitor's reconfig.
-	MayReconfigure bool
 
 	HasEtcd         bool
-	OnlyEtcd        bool // the server has no client port, because the command is 'zebu etcd'
+	OnlyEtcd        bool // no member has a client port, because the command is 'zebu etcd'
 	EtcdPorts       []Port
 	EtcdCertificate bool // the etcd API accepts the visitor's certificate
 	EtcdUsers       bool // etcd's authentication is enabled
@@ -106,79 +97,94 @@ func (r *Refusal) Error() string { return r.Text }
 
 func refuse(text string) *Refusal { return &Refusal{Anonymous, text} }
 
-// The remedies in refusals.
-const (
-	useIdentity = ". Use the password or certificate of super, or of an identity to which the " +
-		"ACL of / gives all permissions"
-	orAllow = ". " + conf.AnonymousKey + "=allow turns this check off"
-)
-
 // Decide returns nil if a visitor may use a route.
 func Decide(need Need, f *Facts) *Refusal {
 	switch {
-	case need < Nothing || need > Leadership:
+	case need < Nothing || need >= Clients:
 		return refuse("this route has no access rule")
 	case need == Nothing, f.AtSocket:
 		return nil
-	case need == KeysOfUser:
-		return f.checkEtcdPorts(need)
-	case need == Reports, need == Profiles && f.Policy == conf.AnonymousAllow:
+	case need == KeysOfUser, need == AllKeys && f.EtcdRoot:
+		return f.checkEtcdPorts(KeysOfUser)
+	case need == Reports, need == Diagnostics && f.Policy == conf.AnonymousAllow:
 		return f.checkHost()
-	case f.SuperOnly && f.AuthLevel == NoPermission:
-		return refuse("zebu.admin.superOnly is true. Use the password or certificate of super")
-	case f.AuthLevel < Anonymous:
-		return &Refusal{f.AuthLevel, "this needs an identity with all permissions on /"}
+	}
+	if r := f.checkIdentity(need); r != nil {
+		return r
 	}
 	if r := f.checkHost(); r != nil {
 		return r
 	}
-	if need == Orders {
-		return f.checkAdministrator()
-	}
 	if r := f.checkConsoleScheme(need); r != nil {
 		return r
 	}
-	if r := f.checkAnonymous(need); r != nil {
-		return r
-	}
-	if need == Keys || (need == Backup && f.HasEtcd) {
+	if need == Keys || need == AllKeys || (need == Backup && f.HasEtcd) {
 		if r := f.checkEtcdPorts(need); r != nil {
 			return r
 		}
 	}
-	if need == Backup && f.EtcdUsers && !f.EtcdRoot {
-		return refuse("a backup needs the name and password of an etcd user with the role root " +
-			"(--etcd-user)")
+	if need == AllKeys || need == Backup {
+		return f.checkRoot()
 	}
 	return nil
+}
+
+// isAdministrator reports whether the visitor may bypass ACLs. While the ACL of / has its default,
+// any client can put itself there, and while etcd's users are disabled, any client can become root.
+func (f *Facts) isAdministrator() bool {
+	byACL := !f.SuperOnly && f.AuthLevel > Anonymous
+	byEtcd := f.OnlyEtcd && f.EtcdRoot && f.checkEtcdPorts(KeysOfUser) == nil
+	return f.AuthLevel == Super || byACL || byEtcd
+}
+
+// checkIdentity admits administrators, and others as far as zebu.admin.anonymous allows.
+func (f *Facts) checkIdentity(need Need) *Refusal {
+	isSingle := need == Znodes || need == Keys || need == AllKeys
+	switch {
+	case f.isAdministrator():
+		return nil
+	case f.AuthLevel < Anonymous:
+		return &Refusal{f.AuthLevel, f.howToAdminister()}
+	case f.Policy == conf.AnonymousAllow && need != Orders:
+		return nil
+	case !isSingle:
+		return refuse(f.howToAdminister())
+	case f.Policy != conf.AnonymousAuto:
+		return refuse(f.howToAdminister() + ". With " + conf.AnonymousKey + "=auto, data that no " +
+			"ACL protects needs no password")
+	}
+	if problem := f.clientPortProblem(); need == Znodes && problem != "" {
+		return refuse(problem + ", so " + f.howToAdminister())
+	}
+	return nil
+}
+
+// howToAdminister returns the text of a refusal for somebody who is no administrator.
+func (f *Facts) howToAdminister() string {
+	text := "this needs an administrator. Authenticate as super, whose password is set by " +
+		conf.SuperDigestKey
+	if f.Policy == conf.AnonymousAuto {
+		text += ", or is in the file super.auth of a test server"
+	}
+	switch {
+	case f.OnlyEtcd && f.EtcdUsers:
+		text += ". An etcd user with the role root also qualifies"
+	case !f.SuperOnly:
+		text += ". An identity that the ACL of / names with all permissions also qualifies"
+	case f.AuthLevel > Anonymous:
+		text += ". The ACL of / counts only with " + conf.SuperOnlyKey + "=false"
+	}
+	return text + ". On the server's Linux host, zebu's commands need no password under sudo"
 }
 
 // checkHost refuses a web page whose name has been pointed at this machine (DNS rebinding). Such a
 // page can send any header except Host, so a password counts only if the server knows it.
 func (f *Facts) checkHost() *Refusal {
-	if f.AuthLevel == NamedSecret || f.EtcdRoot || origin.IsOwnHost(f.Host, f.Names) {
+	if f.AuthLevel >= NamedSecret || f.EtcdRoot || origin.IsOwnHost(f.Host, f.Names) {
 		return nil
 	}
 	return refuse("the request is for " + f.Host + ", which is not a name of this server. Use an " +
 		"IP address or localhost, or add the name to " + conf.HostNamesKey + " in zoo.cfg")
-}
-
-// checkAdministrator refuses a visitor whose rights come only from world:anyone, whatever the
-// policy allows otherwise. No client port would let that visitor stop other clients.
-func (f *Facts) checkAdministrator() *Refusal {
-	switch {
-	case f.AuthLevel > Anonymous:
-		return nil
-	case f.Policy == conf.AnonymousDeny:
-		return refuse(conf.AnonymousKey + " is deny" + useIdentity)
-	case f.IsOwner:
-		return nil
-	case f.OnlyEtcd && f.EtcdRoot:
-		return f.checkEtcdPorts(Orders)
-	}
-	return refuse("this needs an administrator; permissions granted to world:anyone are " +
-		"not enough" +
-		useIdentity + ". On a member's host, root and the server's user need no credentials")
 }
 
 // checkConsoleScheme applies enforce.auth to all users of the console, even to super.
@@ -189,57 +195,19 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 		return nil
 	}
 	return refuse("enforce.auth.schemes does not contain this scheme. Use one that it " +
-		"contains, or a client such as zebu cli" + orAllow + "; restrict the ACL of / first")
+		"contains, or a client such as zebu cli")
 }
 
-// checkAnonymous refuses an anonymous visitor what a client port would refuse.
-func (f *Facts) checkAnonymous(need Need) *Refusal {
-	if f.AuthLevel != Anonymous || f.Policy == conf.AnonymousAllow {
-		return nil
-	}
-	if f.Policy == conf.AnonymousDeny {
-		return refuse(conf.AnonymousKey + " is deny" + useIdentity)
-	}
-	if need == Keys {
-		return nil // the client ports have no keys
-	}
-	problem := f.clientPortProblem()
-	isWhole := need == Snapshot || need == Restore || need == Backup
-	if problem == "" && isWhole && f.ShutOut && !f.CountsAsLocal() {
-		problem = "the ACL of a znode does not allow this, and " + f.whyNotLocal()
-	}
-	if problem == "" && need == Leadership && !f.CountsAsLocal() && !f.mayMoveLeader() {
-		problem = "a client with this identity could not move the leader, and " + f.whyNotLocal()
-	}
-	if problem == "" {
-		return nil
-	}
-	return refuse(problem + useIdentity + orAllow)
-}
+// ErrNeedsRoot is the refusal of a visitor who lacks only etcd's role root.
+var ErrNeedsRoot = refuse("this needs the name and password of an etcd user with the role root " +
+	"(--etcd-user)")
 
-// mayMoveLeader reports whether the visitor could replace the leader as a client: with reconfig,
-// or with etcd's MoveLeader.
-func (f *Facts) mayMoveLeader() bool {
-	byEtcd := f.HasEtcd && (!f.EtcdUsers || f.EtcdRoot) && f.checkEtcdPorts(Leadership) == nil
-	return f.MayReconfigure || byEtcd
-}
-
-// CountsAsLocal reports whether the visitor passes the ACLs below / for being on this machine.
-func (f *Facts) CountsAsLocal() bool {
-	return !f.fromOtherMachine() && (f.Policy != conf.AnonymousOwner || f.IsOwner)
-}
-
-func (f *Facts) whyNotLocal() string {
-	if f.fromOtherMachine() {
-		return "the request comes from another host"
+func (f *Facts) checkRoot() *Refusal {
+	if f.EtcdUsers && !f.EtcdRoot {
+		return ErrNeedsRoot
 	}
-	return "the request is not known to come from root or the server's user (" +
-		conf.AnonymousKey + " is owner)"
+	return nil
 }
-
-// fromOtherMachine reports whether the request comes from another machine. A connection to an
-// address of the same machine comes from that address.
-func (f *Facts) fromOtherMachine() bool { return !f.Remote.IsLoopback() && f.Remote != f.Local }
 
 // clientPortProblem says why no client port would serve the visitor. It returns "" if one would.
 func (f *Facts) clientPortProblem() string {
@@ -277,19 +245,18 @@ func (f *Facts) checkEtcdPorts(need Need) *Refusal {
 	}
 	if len(ports) == 0 {
 		return refuse("the etcd API does not listen at " + f.Local.String() + ". Use an address " +
-			"at which it listens" + orAllow)
+			"at which it listens")
 	}
 	isPlain := func(p Port) bool { return !p.TLS }
 	if need == Backup && !f.HTTPS && !slices.ContainsFunc(ports, isPlain) {
-		return refuse("the etcd API uses TLS, so a backup needs HTTPS (admin.forceHttps)" + orAllow)
+		return refuse("the etcd API uses TLS, so a backup needs HTTPS (admin.forceHttps)")
 	}
 	if !f.EtcdCertificate {
 		ports = slices.DeleteFunc(ports, func(p Port) bool { return p.NeedsCertificate })
 	}
 	if len(ports) == 0 {
 		return refuse("the etcd API requires client certificates. Use HTTPS with " +
-			"admin.needClientAuth=true and a client certificate that the etcd API accepts" +
-			orAllow)
+			"admin.needClientAuth=true and a client certificate that the etcd API accepts")
 	}
 	return nil
 }

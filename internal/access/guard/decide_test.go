@@ -14,16 +14,18 @@ import (
 var (
 	everywhere = netip.IPv6Unspecified()
 	ip         = netip.MustParseAddr
+	ownAddress = ip("192.0.2.253")
 )
 
-// openServer has the facts of an anonymous visitor from another machine, and of a server with both
-// APIs on all addresses.
-func openServer() Facts {
+// defaultServer has the facts of an anonymous visitor from another machine, and of a server with
+// default settings and both APIs on all addresses.
+func defaultServer() Facts {
 	return Facts{
+		Policy:      conf.AnonymousDeny,
+		SuperOnly:   true,
 		Names:       []string{"zk1.example"},
 		Host:        "zk1.example:8080",
-		Remote:      otherMachine,
-		Local:       thisMachine,
+		Local:       ownAddress,
 		AuthLevel:   Anonymous,
 		ClientPorts: []Port{{Addr: everywhere}},
 		HasEtcd:     true,
@@ -31,23 +33,24 @@ func openServer() Facts {
 	}
 }
 
-// changes are the differences from openServer that the table combines.
+// changes are the differences from defaultServer that the table combines.
 var changes = map[string]func(*Facts){
-	"allow":           func(f *Facts) { f.Policy = conf.AnonymousAllow },
-	"deny":            func(f *Facts) { f.Policy = conf.AnonymousDeny },
-	"owner":           func(f *Facts) { f.Policy = conf.AnonymousOwner },
-	"is-owner":        func(f *Facts) { f.IsOwner = true },
+	"allow":           func(f *Facts) { f.Policy, f.SuperOnly = conf.AnonymousAllow, false },
+	"auto":            func(f *Facts) { f.Policy = conf.AnonymousAuto },
+	"by-acl":          func(f *Facts) { f.SuperOnly = false },
+	"socket":          func(f *Facts) { f.AtSocket = true },
 	"has-viewers":     func(f *Facts) { f.HasViewers = true },
 	"no-credentials":  func(f *Facts) { f.AuthLevel = NoCredentials },
 	"no-permission":   func(f *Facts) { f.AuthLevel = NoPermission },
 	"named-ip":        func(f *Facts) { f.AuthLevel = NamedAddress },
-	"super":           func(f *Facts) { f.AuthLevel = NamedSecret },
+	"named":           func(f *Facts) { f.AuthLevel = NamedSecret },
+	"super":           func(f *Facts) { f.AuthLevel = Super },
 	"viewer":          func(f *Facts) { f.IsViewer = true },
 	"foreign-host":    func(f *Facts) { f.Host = "page.example:8080" },
 	"any-name":        func(f *Facts) { f.Names = []string{"*"} },
-	"at-localhost":    func(f *Facts) { f.Remote, f.Local = ip("::1"), ip("::1") },
-	"at-127.0.0.2":    func(f *Facts) { f.Remote, f.Local = localhost, ip("127.0.0.2") },
-	"same-machine":    func(f *Facts) { f.Remote = f.Local },
+	"at-localhost":    func(f *Facts) { f.Local = ip("::1") },
+	"at-127.0.0.2":    func(f *Facts) { f.Local = ip("127.0.0.2") },
+	"no-etcd":         func(f *Facts) { f.HasEtcd, f.EtcdPorts = false, nil },
 	"https":           func(f *Facts) { f.HTTPS = true },
 	"tls-only":        func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, true}} },
 	"tls-without-ca":  func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, false}} },
@@ -58,7 +61,6 @@ var changes = map[string]func(*Facts){
 	"certificate":     func(f *Facts) { f.ClientCertificate = true },
 	"enforce":         func(f *Facts) { f.LacksScheme = true },
 	"enforce-x509":    func(f *Facts) { f.LacksScheme, f.CertificateIsScheme = true, true },
-	"shut-out":        func(f *Facts) { f.ShutOut = true },
 	"zebu-etcd":       func(f *Facts) { f.OnlyEtcd, f.ClientPorts = true, nil },
 	"etcd-loopback":   func(f *Facts) { f.EtcdPorts = []Port{{Addr: localhost}} },
 	"etcd-socket":     func(f *Facts) { f.EtcdPorts = []Port{{}} },
@@ -69,100 +71,136 @@ var changes = map[string]func(*Facts){
 	"etcd-root":       func(f *Facts) { f.EtcdUsers, f.EtcdRoot = true, true },
 }
 
+// needNames has the needs that [Decide] can refuse.
+var needNames = map[Need]string{
+	Reports: "reports", Diagnostics: "diagnostics", Administration: "administration",
+	Orders: "orders", Backup: "backup", Znodes: "znodes", Keys: "keys", KeysOfUser: "user",
+	AllKeys: "allkeys",
+}
+
 func TestDecide(t *testing.T) {
-	var (
-		ofZnodes = []Need{Profiles, Settings, Znodes, Snapshot, Restore, Backup}
-		ofRoot   = append([]Need{Keys}, ofZnodes...)
-		ofKeys   = []Need{Keys, KeysOfUser, Backup}
-		byHost   = append([]Need{Reports}, ofRoot...)
-		whole    = []Need{Snapshot, Restore, Backup}
+	const (
+		ofAdmins  = "diagnostics administration orders backup "
+		ofKeys    = "keys allkeys "
+		ofData    = ofAdmins + "znodes " + ofKeys
+		ofEtcdAPI = "backup user " + ofKeys
+		asSuper   = conf.SuperDigestKey
 	)
-	const override = conf.AnonymousKey
-	for _, tt := range []struct {
-		changes string
-		refused []Need
-		text    string
-	}{
-		{"", nil, ""},
-		{"no-credentials", ofRoot, "all permissions"},
-		{"no-permission allow", []Need{Settings, Znodes, Keys, Snapshot, Restore, Backup}, ""},
-		{"deny", ofRoot, override},
-		{"deny named-ip", nil, ""},
+	for _, tt := range []struct{ changes, refused, text string }{
+		{"", ofData, asSuper},
+		{"at-localhost", ofData, "sudo"},
+		{"no-credentials", ofData, asSuper},
+		{"no-permission auto", ofData, asSuper},
+		{"viewer", ofData, asSuper},
+		{"super", "", ""},
+		{"socket no-credentials foreign-host etcd-users etcd-mtls enforce", "", ""},
 
-		{"foreign-host", byHost, conf.HostNamesKey},
-		{"foreign-host allow", byHost, conf.HostNamesKey},
-		{"foreign-host named-ip", byHost, conf.HostNamesKey},
-		{"foreign-host super", nil, ""},
-		{"foreign-host any-name", nil, ""},
+		{"named", ofData, conf.SuperOnlyKey + "=false"},
+		{"named-ip", ofData, conf.SuperOnlyKey + "=false"},
+		{"by-acl", ofData, "the ACL of / names"},
+		{"by-acl named", "", ""},
+		{"by-acl named-ip", "", ""},
+		{"auto", ofAdmins, "super.auth"},
+		{"auto at-localhost", ofAdmins, asSuper},
+		{"auto named", ofAdmins, conf.SuperOnlyKey},
+		{"allow", "orders", asSuper},
+		{"allow named", "", ""},
+		{"allow no-permission", "administration orders backup znodes " + ofKeys, asSuper},
 
-		{"tls-only", ofZnodes, override},
-		{"tls-only at-localhost", ofZnodes, "certificate"},
-		{"tls-only certificate", nil, ""},
-		{"tls-only super", nil, ""},
-		{"tls-only named-ip", nil, ""},
-		{"tls-only allow", nil, ""},
-		{"tls-only probe-port", ofZnodes, "certificate"},
-		{"tls-only probe-port at-localhost", nil, ""},
-		{"tls-without-ca", nil, ""},
+		{"foreign-host auto", "reports " + ofData, ""},
+		{"foreign-host allow", "reports " + ofData, ""},
+		{"foreign-host by-acl named-ip", "reports " + ofData, conf.HostNamesKey},
+		{"foreign-host by-acl named", "", ""},
+		{"foreign-host super", "", ""},
+		{"foreign-host zebu-etcd etcd-root", "", ""},
+		{"foreign-host any-name auto", ofAdmins, ""},
 
-		{"enforce", ofRoot, override},
-		{"enforce super", []Need{Znodes, Keys}, "enforce.auth.schemes"},
-		{"enforce allow", nil, ""},
-		{"enforce tls-only certificate", ofRoot, override},
-		{"enforce-x509 tls-only certificate", nil, ""},
-		{"enforce-x509 tls-without-ca", ofRoot, override},
-		{"enforce-x509 certificate", ofZnodes, "must authenticate"}, // no port with TLS in reach
+		{"auto tls-only", ofAdmins + "znodes", asSuper},
+		{"auto tls-only certificate", ofAdmins, ""},
+		{"auto tls-only probe-port", ofAdmins + "znodes", ""},
+		{"auto tls-only probe-port at-localhost", ofAdmins, ""},
+		{"auto tls-without-ca", ofAdmins, ""},
+		{"tls-only super", "", ""},
+		{"tls-only allow", "orders", ""},
 
-		{"loopback-only", ofZnodes, override},
-		{"loopback-only same-machine", ofZnodes, "no client port listens at 192.0.2.253"},
-		{"loopback-only at-127.0.0.2", ofZnodes, "no client port"},
-		{"loopback-only at-localhost", nil, ""},
-		{"loopback-only super", nil, ""},
-		{"other-loopback at-localhost", ofZnodes, "no client port"},
-		{"other-interface", ofZnodes, "no client port"},
-		{"other-interface at-localhost", nil, ""},
+		{"auto enforce", ofAdmins + "znodes keys", ""},
+		{"enforce super", "znodes keys", "enforce.auth.schemes"},
+		{"enforce allow", "orders", ""},
+		{"auto enforce tls-only certificate", ofAdmins + "znodes keys", ""},
+		{"auto enforce-x509 tls-only certificate", ofAdmins, ""},
+		{"auto enforce-x509 tls-without-ca", ofAdmins + "znodes keys", ""},
+		{"auto enforce-x509 certificate", ofAdmins + "znodes", ""}, // no port with TLS in reach
 
-		{"shut-out", whole, override},
-		{"shut-out same-machine", nil, ""},
-		{"shut-out at-localhost", nil, ""},
-		{"shut-out at-localhost owner", whole, "root or the server's user"},
-		{"shut-out at-localhost owner is-owner", nil, ""},
-		{"shut-out named-ip", nil, ""},
-		{"shut-out allow", nil, ""},
+		{"auto loopback-only", ofAdmins + "znodes", ""},
+		{"auto loopback-only at-127.0.0.2", ofAdmins + "znodes", ""},
+		{"auto loopback-only at-localhost", ofAdmins, ""},
+		{"auto other-loopback at-localhost", ofAdmins + "znodes", ""},
+		{"auto other-interface", ofAdmins + "znodes", ""},
+		{"auto other-interface at-localhost", ofAdmins, ""},
+		{"loopback-only super", "", ""},
 
-		{"etcd-loopback", ofKeys, override},
-		{"etcd-loopback super", ofKeys, "does not listen"},
-		{"etcd-loopback at-localhost", nil, ""},
-		{"etcd-loopback allow", nil, ""},
-		{"etcd-socket at-localhost", []Need{Keys, Backup}, "does not listen"},
-		{"etcd-socket at-localhost super", nil, ""},
-		{"etcd-tls", []Need{Backup}, "HTTPS"},
-		{"etcd-tls https", nil, ""},
-		{"etcd-mtls https super", ofKeys, override},
-		{"etcd-mtls https super at-localhost", ofKeys, "client certificates"},
-		{"etcd-mtls etcd-cert", nil, ""},
-		{"etcd-users super allow", []Need{Backup}, "role root"},
-		{"etcd-root", nil, ""},
-		{"zebu-etcd", nil, ""},
-		{"zebu-etcd etcd-users", ofZnodes, "must authenticate"},
-		{"zebu-etcd etcd-root", nil, ""},
-		{"zebu-etcd etcd-mtls", append([]Need{KeysOfUser}, ofRoot...), "certificate"},
+		{"etcd-loopback auto", ofAdmins + ofEtcdAPI, ""},
+		{"etcd-loopback super", ofEtcdAPI, "does not listen"},
+		{"etcd-loopback auto at-localhost", ofAdmins, ""},
+		{"etcd-loopback allow", "orders", ""},
+		{"etcd-socket auto at-localhost", ofAdmins + ofKeys, ""},
+		{"etcd-socket super at-localhost", "", ""},
+		{"etcd-tls super", "backup", "HTTPS"},
+		{"etcd-tls super https", "", ""},
+		{"etcd-mtls super https at-localhost", ofEtcdAPI, "client certificates"},
+		{"etcd-mtls super etcd-cert", "", ""},
+		{"no-etcd super", "user " + ofKeys, "does not listen"},
+
+		{"etcd-users super", "backup allkeys", "role root"},
+		{"etcd-users auto", ofAdmins + "allkeys", ""},
+		{"etcd-root super", "", ""},
+		// Anybody can become root while etcd's users are disabled, so root reads no znodes.
+		{"etcd-root", ofAdmins + "znodes keys", asSuper},
+		{"etcd-root by-acl", ofAdmins + "znodes keys", asSuper},
+		{"etcd-root etcd-mtls", ofData + "user", ""},
+
+		{"zebu-etcd", ofData, asSuper},
+		{"zebu-etcd auto", ofAdmins, ""},
+		{"zebu-etcd auto etcd-mtls", ofData + "user", ""},
+		{"zebu-etcd etcd-users", ofData, "role root"},
+		{"zebu-etcd etcd-users auto", ofAdmins + "znodes allkeys", "role root"},
+		{"zebu-etcd etcd-root", "", ""},
+		{"zebu-etcd etcd-root etcd-mtls", ofData + "user", ""},
 	} {
-		f := openServer()
-		for name := range strings.FieldsSeq(tt.changes) {
-			changes[name](&f)
-		}
-		for need := Nothing; need <= Backup; need++ {
+		f := serverWith(tt.changes)
+		assert.Nil(t, Decide(Nothing, &f), tt.changes)
+		for need, name := range needNames {
 			r := Decide(need, &f)
-			if (r != nil) != slices.Contains(tt.refused, need) {
-				t.Errorf("%q, need %d: refusal %v; want one: %t", tt.changes, need, r, r == nil)
+			if (r != nil) != slices.Contains(strings.Fields(tt.refused), name) {
+				t.Errorf("%q, %s: refusal %v; want one: %t", tt.changes, name, r, r == nil)
 			} else if r != nil && !strings.Contains(r.Text, tt.text) {
-				t.Errorf("%q, need %d: %q lacks %q", tt.changes, need, r.Text, tt.text)
+				t.Errorf("%q, %s: %q lacks %q", tt.changes, name, r.Text, tt.text)
 			}
 		}
-		for _, need := range []Need{0, Clients, Sessions, Sessions + 1} {
+		for _, need := range []Need{0, Clients, Clients + 1} {
 			assert.NotNil(t, Decide(need, &f), "%q: need %d has no rule here", tt.changes, need)
 		}
+	}
+}
+
+// serverWith returns the facts of defaultServer with some changes.
+func serverWith(names string) Facts {
+	f := defaultServer()
+	for name := range strings.FieldsSeq(names) {
+		changes[name](&f)
+	}
+	return f
+}
+
+func TestRefusalOfAZnodeNamesItsCause(t *testing.T) {
+	for names, want := range map[string]string{
+		"":                   conf.AnonymousKey + "=auto",
+		"auto tls-only":      "need a certificate",
+		"auto enforce":       "must authenticate",
+		"auto loopback-only": "no client port listens at 192.0.2.253",
+	} {
+		f := serverWith(names)
+		assert.ErrorContains(t, Decide(Znodes, &f), want, "%q", names)
 	}
 }
 
@@ -171,76 +209,4 @@ func TestMachineNames(t *testing.T) {
 		"192.0.2.2 zk2\n"
 	want := []string{"zk1.lan", "zk1", "zk1.dc.example", "ZK1"}
 	assert.Equal(t, want, machineNames("zk1.lan", hosts))
-}
-
-func TestDecideLeadership(t *testing.T) {
-	for facts, allowed := range map[string]bool{
-		"":                            true, // the etcd API is open
-		"no-etcd":                     false,
-		"etcd-users":                  false,
-		"etcd-loopback":               false,
-		"etcd-mtls":                   false,
-		"etcd-root":                   true,
-		"no-etcd reconfig":            true,
-		"no-etcd reconfig tls-only":   false,
-		"no-etcd same-machine":        true,
-		"no-etcd same-machine deny":   false,
-		"same-machine no-permission":  false,
-		"same-machine foreign-host":   false,
-		"no-etcd super":               true,
-		"no-etcd named-ip":            true,
-		"no-etcd allow":               true,
-		"zebu-etcd etcd-users":        false,
-		"same-machine no-credentials": false,
-	} {
-		f := openServer()
-		for name := range strings.FieldsSeq(facts) {
-			switch name {
-			case "no-etcd":
-				f.HasEtcd, f.EtcdPorts = false, nil
-			case "reconfig":
-				f.MayReconfigure = true
-			default:
-				changes[name](&f)
-			}
-		}
-		refusal := Decide(Leadership, &f)
-		assert.Equal(t, allowed, refusal == nil, "%q: %v", facts, refusal)
-	}
-}
-
-func TestOrdersNeedANamedAdministratorOrTheOwner(t *testing.T) {
-	for names, want := range map[string]bool{
-		"":                           false,
-		"allow":                      false,
-		"at-localhost":               false,
-		"no-credentials":             false,
-		"super":                      true,
-		"named-ip":                   true,
-		"deny super":                 true,
-		"socket deny":                true,
-		"uid":                        true,
-		"uid deny":                   false,
-		"uid foreign-host":           false,
-		"root-of-etcd":               false,
-		"root-of-etcd flags-of-etcd": true,
-		"flags-of-etcd":              false,
-	} {
-		f := openServer()
-		for name := range strings.FieldsSeq(names) {
-			switch name {
-			case "socket":
-				f.AtSocket = true
-			case "uid":
-				f.IsOwner = true
-			case "root-of-etcd":
-				f.EtcdUsers, f.EtcdRoot = true, true
-			case "flags-of-etcd":
-				f.OnlyEtcd = true
-			default:
-				changes[name](&f)
-			}
-		}
-		assert.Equal(t, want, Decide(Orders, &f) == nil, "admitted with %q", names)
-	}
 }

@@ -1,9 +1,10 @@
 // Package guard decides who may use the HTTP routes that give or change data or settings
 // (docs/reference/adminserver.md). Each of them calls [Guard.Admit].
 //
-// The rule is that no route gives a visitor more than a client port would, unless the ACL of /
-// names the visitor. [Decide] has the rule, as a function of [Facts] that the server collects.
-// Callers at the local socket may use all routes, because they can read and change the files.
+// The rule is that data, secrets and clients are only for administrators, unless the operator has
+// chosen otherwise. [Decide] has the rule, as a function of [Facts] that the server collects.
+// Callers at the local socket may use all routes, because they can read and change the files. A
+// loopback address proves nothing: any local user or proxy has one.
 //
 // Tests fail for a route or a command whose access is not decided, and for a gRPC method that the
 // gateway's audit log does not list. [Guard.View] decides who sees clients and paths, in events
@@ -14,21 +15,18 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"strings"
-	"sync"
 
-	"zebu/conf"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/localsocket"
-	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
 
@@ -55,13 +53,8 @@ type Visit struct {
 	EtcdUser, EtcdPassword string
 
 	IDs []proto.ID // the visitor's identities in ACLs; set by [Guard.Admit]
-	// OnlyAs is set by [Guard.Admit] if the visitor may have the whole tree only while no ACL shuts
-	// these identities out.
-	OnlyAs []proto.ID
 
 	socketUser string // the caller at the local socket, or ""
-	// isOwner looks up [Facts].IsOwner, once. It is nil if the visit has no connection.
-	isOwner func() bool
 }
 
 // NewVisit returns the visit of a request.
@@ -77,22 +70,12 @@ func NewVisit(r *http.Request, op audit.Operation) *Visit {
 	}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
 		v.Local = AddrOf(local)
-		v.isOwner = sync.OnceValue(func() bool { return isOwner(local.String(), r.RemoteAddr) })
 	}
 	v.Scheme, v.Data, _ = strings.Cut(r.Header.Get("Authorization"), " ")
 	// The connection itself identifies the client, so these schemes need no data.
 	byConnection := v.Scheme == "ip" || v.Scheme == "x509"
 	v.Malformed = !v.Remote.IsValid() || (v.Scheme != "" && v.Data == "" && !byConnection)
 	return v
-}
-
-// isOwner reports whether the other end of a connection belongs to root or to the server's user.
-// These can read the data directory anyway.
-func isOwner(local, remote string) bool {
-	here, _ := netip.ParseAddrPort(local) // no socket has an invalid address
-	there, _ := netip.ParseAddrPort(remote)
-	uid, known := sock.PeerUser(here, there)
-	return known && (uid == 0 || uid == os.Geteuid())
 }
 
 // EtcdUserHeader contains USER:PASSWORD of an etcd user, in base64.
@@ -142,19 +125,15 @@ func (v *Visit) Caller() audit.Caller {
 // Admit returns nil if the visitor may use a route now. Otherwise it writes to the audit log.
 // The error is a [Refusal], unless the server cannot decide at the moment.
 func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
-	switch need {
-	case Nothing:
+	if need == Nothing {
 		return nil
-	case Sessions:
-		return g.admitToSessions(ctx, v)
 	}
-	f := g.factsOf(v)
-	if need == Orders && !f.fromOtherMachine() && v.isOwner != nil {
-		f.IsOwner = v.isOwner()
+	if need == Diagnostics {
+		v.Scheme = cmp.Or(v.Scheme, "ip")
 	}
-	err := g.Inspect(ctx, need, v, &f)
+	f, err := g.inspect(ctx, need, v)
 	if err == nil {
-		if refusal := Decide(need, &f); refusal != nil {
+		if refusal := Decide(need, f); refusal != nil {
 			err = refusal
 		}
 	}
@@ -167,30 +146,30 @@ func (g *Guard) Admit(ctx context.Context, need Need, v *Visit) error {
 	return err
 }
 
-// admitToSessions decides the need Sessions. ZooKeeper shows sessions to everybody, and so do the
-// policies auto and allow. The others apply the rule for reports about clients.
-func (g *Guard) admitToSessions(ctx context.Context, v *Visit) error {
-	if g.Policy != conf.AnonymousOwner && g.Policy != conf.AnonymousDeny {
-		return nil
+// inspect returns the facts about a visitor of the AdminServer, and sets v.IDs. Only a visitor who
+// could try a password at the etcd API gets it checked. The check is costly, and its time tells
+// whether the password is right.
+func (g *Guard) inspect(ctx context.Context, need Need, v *Visit) (*Facts, error) {
+	withoutUser := *v
+	withoutUser.EtcdUser, withoutUser.EtcdPassword = "", ""
+	f, err := g.factsOf(ctx, need, &withoutUser)
+	v.IDs = withoutUser.IDs
+	if err == nil && v.EtcdUser != "" && f.checkEtcdPorts(KeysOfUser) == nil {
+		return g.factsOf(ctx, need, v)
 	}
-	return g.View(ctx, v).Sessions
+	return f, err
 }
 
-// factsOf returns the facts that are known without the server.
-func (g *Guard) factsOf(v *Visit) Facts {
-	f := Facts{
+func (g *Guard) factsOf(ctx context.Context, need Need, v *Visit) (*Facts, error) {
+	f := &Facts{
 		Policy:   g.Policy,
 		Names:    g.Names,
 		Host:     v.Host,
-		Remote:   v.Remote,
 		Local:    v.Local,
 		HTTPS:    v.TLS != nil,
 		AtSocket: v.socketUser != "",
 	}
-	if g.Policy == conf.AnonymousOwner && !f.fromOtherMachine() && v.isOwner != nil {
-		f.IsOwner = v.isOwner()
-	}
-	return f
+	return f, g.Inspect(ctx, need, v, f)
 }
 
 // Record writes the result of a visit to the audit log.

@@ -11,20 +11,18 @@ import (
 // nodes may be gone. So each field is nil if the visitor may see everything of that API, and the
 // reason otherwise.
 type View struct {
-	Znodes error // the rule is that of a snapshot
-	Keys   error // the rule is that of single keys, and the role root if etcd's users are enabled
-	// Sessions is for the ids of open sessions, with which a client can take them over. It differs
+	Znodes error // nil for administrators and viewers
+	Keys   error // nil for viewers, and for those who pass [AllKeys]
+	// Sessions is for the ids of open sessions, from which ZooKeeper's passwords follow. It differs
 	// from Znodes for a viewer, who must not be able to change anything.
 	Sessions error
 }
 
 var (
-	errNeedsRoot = errors.New("this needs the name and password of an etcd user with the role " +
-		"root (--etcd-user)")
 	errEtcdPort = errors.New("not available through the etcd API; use the AdminServer")
 	// errNoViewer does not tell which names exist.
-	errNoViewer = refuse("the password is wrong, or the user is not in zebu.admin.viewers " +
-		"and does not have all permissions on /")
+	errNoViewer = refuse("the password is wrong, or the user is neither an administrator nor " +
+		"in zebu.admin.viewers")
 )
 
 // View returns the view of a visitor of the AdminServer. A visitor without credentials has the
@@ -33,22 +31,17 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 	if v.socketUser != "" {
 		return View{}
 	}
-	// Only a visitor who could try a password at the etcd API gets it checked. The check is costly,
-	// and its time tells whether the password is right.
-	withoutUser := *v
-	withoutUser.EtcdUser, withoutUser.EtcdPassword = "", ""
-	f, err := g.inspectClients(ctx, &withoutUser)
-	if err == nil && v.EtcdUser != "" && f.checkEtcdPorts(Keys) == nil {
-		f, err = g.inspectClients(ctx, v)
-	}
+	own := *v // only Admit may give identities to the visit
+	own.Scheme = cmp.Or(own.Scheme, "ip")
+	f, err := g.inspect(ctx, Clients, &own)
 	if err != nil {
 		return View{err, err, err}
 	}
-	view := View{Keys: f.checkRoot()}
-	if r := Decide(Snapshot, f); r != nil {
+	var view View
+	if r := Decide(Administration, f); r != nil {
 		view.Znodes, view.Sessions = r, r
 	}
-	if r := Decide(Keys, f); r != nil {
+	if r := Decide(AllKeys, f); r != nil {
 		view.Keys = r
 	}
 	isUnknownPassword := v.Scheme == "digest" && f.AuthLevel <= Anonymous
@@ -67,24 +60,10 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 
 // ViewAtEtcdPort returns the view of a visitor whom a port of the etcd API has accepted.
 func (g *Guard) ViewAtEtcdPort(ctx context.Context, v *Visit) View {
-	f, err := g.inspectClients(ctx, v)
-	if err == nil {
-		err = f.checkRoot()
+	own := *v
+	f, err := g.factsOf(ctx, Clients, &own)
+	if r := f.checkRoot(); err == nil && r != nil {
+		err = r
 	}
 	return View{Znodes: errEtcdPort, Keys: err, Sessions: errEtcdPort}
-}
-
-func (g *Guard) inspectClients(ctx context.Context, v *Visit) (*Facts, error) {
-	own := *v // only Admit may give identities to the visit
-	own.Scheme = cmp.Or(own.Scheme, "ip")
-	f := g.factsOf(v)
-	err := g.Inspect(ctx, Clients, &own, &f)
-	return &f, err
-}
-
-func (f *Facts) checkRoot() error {
-	if f.EtcdUsers && !f.EtcdRoot {
-		return errNeedsRoot
-	}
-	return nil
 }

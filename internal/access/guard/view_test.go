@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
-	"zebu/conf"
 )
 
 func TestPasswordIsCheckedOnlyForVisitorsOfTheEtcdAPI(t *testing.T) {
@@ -28,21 +26,18 @@ func TestPasswordIsCheckedOnlyForVisitorsOfTheEtcdAPI(t *testing.T) {
 	}
 }
 
-// guardWith returns a guard of openServer with some changes.
+// guardWith returns a guard of defaultServer with some changes.
 func guardWith(names string) *Guard {
 	return &Guard{Inspect: func(_ context.Context, _ Need, _ *Visit, f *Facts) error {
-		*f = openServer()
-		for name := range strings.FieldsSeq(names) {
-			changes[name](f)
-		}
+		*f = serverWith(names)
 		return nil
 	}}
 }
 
 // Another web site could otherwise try passwords of viewers through a user's browser.
 func TestViewerNeedsAHostNameOfTheServer(t *testing.T) {
-	assert.NoError(t, guardWith("deny viewer").View(t.Context(), &Visit{}).Znodes)
-	assert.Error(t, guardWith("deny viewer foreign-host").View(t.Context(), &Visit{}).Znodes)
+	assert.NoError(t, guardWith("viewer").View(t.Context(), &Visit{}).Znodes)
+	assert.Error(t, guardWith("viewer foreign-host").View(t.Context(), &Visit{}).Znodes)
 }
 
 // shown names the parts of a view that the visitor may see.
@@ -59,35 +54,24 @@ func shown(v View) string {
 // Reports name the znodes and keys that clients use, which only their readers may learn.
 func TestViewShowsOnlyWhatTheVisitorCouldRead(t *testing.T) {
 	for facts, want := range map[string]string{
-		"":                       "znodes keys sessions",
-		"shut-out":               "keys",
-		"etcd-users":             "znodes sessions",
-		"etcd-root":              "znodes keys sessions",
-		"etcd-loopback":          "znodes sessions",
-		"etcd-mtls etcd-root":    "znodes sessions",
-		"deny":                   "",
-		"no-permission":          "",
-		"foreign-host":           "",
-		"deny has-viewers":       "",
-		"deny viewer etcd-users": "znodes keys",
-		"deny has-viewers super": "znodes keys sessions",
-		"shut-out has-viewers":   "keys",
-		"etcd-users has-viewers": "znodes sessions",
+		"":                    "",
+		"auto":                "keys",
+		"auto etcd-users":     "",
+		"auto etcd-loopback":  "",
+		"auto no-permission":  "",
+		"auto foreign-host":   "",
+		"auto has-viewers":    "keys",
+		"allow":               "znodes keys sessions",
+		"super":               "znodes keys sessions",
+		"super etcd-users":    "znodes sessions",
+		"super has-viewers":   "znodes keys sessions",
+		"etcd-root":           "keys",
+		"etcd-root etcd-mtls": "",
+		"has-viewers":         "",
+		"viewer etcd-users":   "znodes keys",
 	} {
 		view := guardWith(facts).View(t.Context(), &Visit{Scheme: "digest"})
 		assert.Equal(t, want, shown(view), "%q", facts)
-	}
-}
-
-// With the id of a session, a client can take it over.
-func TestStrictPoliciesHideSessions(t *testing.T) {
-	for _, policy := range []string{conf.AnonymousOwner, conf.AnonymousDeny} {
-		for facts, want := range map[string]bool{"": false, "viewer": false, "super": true} {
-			g := guardWith(policy + " shut-out " + facts)
-			g.Policy = policy
-			err := g.Admit(t.Context(), Sessions, &Visit{})
-			assert.Equal(t, want, err == nil, "%s %s: %v", policy, facts, err)
-		}
 	}
 }
 
@@ -95,29 +79,5 @@ func TestViewAtEtcdPortNeedsRoot(t *testing.T) {
 	for facts, seesKeys := range map[string]bool{"": true, "etcd-users": false, "etcd-root": true} {
 		view := guardWith(facts).ViewAtEtcdPort(t.Context(), &Visit{})
 		assert.Equal(t, seesKeys, view.Keys == nil, "%q", facts)
-	}
-}
-
-// A warning about an open AdminServer appears only if the guard would let the visitor in.
-func TestWarningsAgreeWithTheGuard(t *testing.T) {
-	c := &conf.Admin{Enabled: true, Snapshot: true}
-	for facts, want := range map[string]bool{"tls-only": true, "tls-only etcd-mtls": false} {
-		assert.Equal(t, want, guardWith(facts).IsOpen(c, thisMachine), "%q", facts)
-	}
-	for facts, want := range map[string]bool{
-		"at-localhost shut-out":          true,
-		"at-localhost shut-out tls-only": false,
-	} {
-		assert.Equal(t, want, guardWith(facts).IsOpenLocally(c, localhost), "%q", facts)
-	}
-}
-
-// etcd's root gives admin actions only where it could use the etcd API.
-func TestAdminActionsOfEtcdsRoot(t *testing.T) {
-	for facts, allowed := range map[string]bool{
-		"zebu-etcd etcd-root":           true,
-		"zebu-etcd etcd-root etcd-mtls": false,
-	} {
-		assert.Equal(t, allowed, guardWith(facts).Admit(t.Context(), Orders, &Visit{}) == nil, "%q", facts)
 	}
 }

@@ -63,8 +63,7 @@ function askForZnodes(fields, user, password) {
     h("option", {value: "x509"}, "My certificate (x509)"),
   );
   const help = muted(
-    "Stored data requires all permissions on the root znode. Viewers can see only traffic and " +
-      "events.",
+    "The administrator is the user super. Viewers can see only traffic and events.",
   );
   return dialog(
     "Sign in",

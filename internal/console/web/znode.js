@@ -4,7 +4,7 @@
 import {aclDialog, aclTable} from "./acl.js";
 import {call} from "./api.js";
 import {createDialog, dataView, deleteDialog, editDialog} from "./data.js";
-import {button, code, facts, fill, h, link, notice, section, table, update} from "./dom.js";
+import {button, code, facts, fill, h, link, muted, notice, section, table, update} from "./dom.js";
 import {count, fromBase64, time} from "./format.js";
 import {problem, repeat} from "./panel.js";
 import {mayEdit} from "./samples.js";
@@ -23,7 +23,7 @@ import {urlView} from "./urlname.js";
  * @property {number} mtime
  * @property {string} [owner]
  * @property {import("./acl.js").Entry[]} [acl]
- * @property {{items: {session: string, kind: string}[], more: boolean}} watches
+ * @property {{items: {session: string, kind: string}[], more: boolean}} [watches] only for administrators
  * @typedef {object} Page
  * @property {(path: string) => void} changed Selects a znode after the user's change.
  * @property {(path: string, children?: number) => void} childrenChanged
@@ -88,7 +88,9 @@ function stat(node) {
 }
 
 /** @param {Znode} node */
-function watches({watches: {items, more}}) {
+function watches({watches: all}) {
+  if (!all) return section("Watches on this server", muted("Only administrators can see them."));
+  const {items, more} = all;
   const rows = items.map(w => [session(w.session), w.kind]);
   return section("Watches on this server", table(["Session", "Kind"], rows, more));
 }

@@ -51,8 +51,6 @@ type Request struct {
 
 	// Authorize returns an error unless the client may take snapshots of both APIs now.
 	Authorize func() error
-	// OnlyAs is set by Authorize if the client may get only what these identities can read.
-	OnlyAs []proto.ID
 }
 
 // HistoryPoint identifies a point in the history of an ensemble.

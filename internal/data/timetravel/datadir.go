@@ -32,7 +32,6 @@ type dataDir struct {
 
 	// These are set by [OpenLive] and [OpenSubtree].
 	live         Live
-	acls         *aclChecker // nil if everything may be read
 	lacksTempDir bool
 }
 
@@ -99,11 +98,10 @@ func (d *dataDir) Read(ctx context.Context, r Reader) error {
 
 // logScan is one pass over the logs.
 type logScan struct {
-	dir     *dataDir
-	reader  Reader
-	last    proto.Zxid // 0 before the first transaction
-	damage  error      // why transactions after last may be missing
-	skipped bool       // transactions after last were left out
+	dir    *dataDir
+	reader Reader
+	last   proto.Zxid // 0 before the first transaction
+	damage error      // why transactions after last may be missing
 }
 
 func (s *logScan) readLog(ctx context.Context, path string, end proto.Zxid) error {
@@ -148,19 +146,12 @@ func (s *logScan) pass(ctx context.Context, rec *storage.Record) error {
 		return err
 	}
 	z := rec.Header.Zxid
-	gap := s.damage != nil || (s.skipped && s.last != 0)
+	gap := s.damage != nil
 	if s.last != 0 && z != s.last+1 {
 		gap = gap || !storage.Follows(s.last, z) || s.skipsSnapshot(z)
 	}
 	if err := ctx.Err(); err != nil { // a cancelled read of a snapshot is no gap
 		return err
-	}
-	s.skipped = (gap || s.last == 0) && !s.dir.mayBeginRun(z)
-	if s.skipped {
-		return nil
-	}
-	if s.dir.acls != nil && !s.dir.acls.mayRead(rec) {
-		return ErrProtected
 	}
 	if gap {
 		if err := s.reader.Gap(Gap{After: s.last, Before: z, Damage: s.damage}); err != nil {

@@ -153,15 +153,6 @@ func TestEveryGapIsReported(t *testing.T) {
 	}
 }
 
-// The zxids alone show no gap here: the new epoch could follow transaction 2.
-func TestTransactionsWithUnknownACLsAreAGap(t *testing.T) {
-	dir := newHistory(t).write(t, "-log.3 -snapshot.4 -snapshot.6")
-	live := timetravel.Live{OnlyAs: []proto.ID{{Scheme: "super"}}}
-	var r tracer
-	require.NoError(t, must.Get(timetravel.OpenLive(dir, "", live))(t).Read(t.Context(), &r))
-	assert.Contains(t, strings.Join(r.calls, " "), "from(0) 1 2 gap(2,100000001) ")
-}
-
 func TestCancelledReadOfASnapshotIsNoGap(t *testing.T) {
 	for _, later := range []string{"", "-log.100000001"} {
 		for allowed := range 2 { // calls of Pace after the last transaction of the epoch

@@ -130,25 +130,6 @@ func TestRestoreOfOneZnode(t *testing.T) {
 	}
 }
 
-func TestLiveRefusesAProtectedTransaction(t *testing.T) {
-	caller := timetravel.Live{OnlyAs: []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}}
-	private := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "a:b"}}}
-	d := timetraveltest.New(t)
-	d.Create(1, "/a", false)
-	d.Skip(1) // it may have changed an ACL
-	d.Txn(1, 1, proto.OpSetData, &proto.SetDataTxn{Path: "/a", Data: []byte("secret")})
-	d.Txn(1, 1, proto.OpSetData, &proto.SetDataTxn{Path: "/a", Data: []byte("secret")})
-	var r recorder
-	require.NoError(t, must.Get(timetravel.OpenLive(d.Path, "", caller))(t).Read(t.Context(), &r))
-	assert.NotContains(t, r.calls, "0x3")
-	assert.NotContains(t, r.calls, "0x4")
-
-	d = timetraveltest.New(t)
-	d.Txn(1, 1, proto.OpCreate, &proto.CreateTxn{Path: "/a", ACL: private})
-	source := must.Get(timetravel.OpenLive(d.Path, "", caller))(t)
-	assert.ErrorIs(t, source.Read(t.Context(), &recorder{}), timetravel.ErrProtected)
-}
-
 // The reader of a log reuses its buffer.
 func TestUndoInALargeLog(t *testing.T) {
 	d := timetraveltest.New(t)

@@ -1,14 +1,11 @@
 package timetravel
 
 import (
-	"errors"
 	"os"
-	"slices"
 	"strings"
 
 	"zebu/proto"
 	"zebu/storage"
-	"zebu/znode"
 )
 
 // Live has the limits under which a server reads its own directory. The zero value has none.
@@ -21,17 +18,11 @@ type Live struct {
 	// Subtree is the znode for which states are needed. They lack most other znodes, so that the
 	// server does not need the memory for a second tree.
 	Subtree string
-	// OnlyAs makes the reading fail with [ErrProtected] at an ACL that shuts these identities out.
-	// Transactions that follow no snapshot are left out, because the ACLs before them are unknown.
-	OnlyAs []proto.ID
 	// MaxBytes makes the loading of a larger state fail with [ErrTooLarge].
 	MaxBytes int
 
 	only map[string]bool // if set, the needed znodes, instead of Subtree
 }
-
-// ErrProtected reports that the files have a znode that [Live].OnlyAs may not read.
-var ErrProtected = errors.New("the history has a znode that this client may not read")
 
 // OpenLive opens the directories of this process's server.
 func OpenLive(dir, logDir string, l Live) (Source, error) {
@@ -40,15 +31,6 @@ func OpenLive(dir, logDir string, l Live) (Source, error) {
 		return nil, err
 	}
 	d.live, d.lacksTempDir = l, !hasTempDir()
-	if l.OnlyAs == nil {
-		return d, nil
-	}
-	d.acls = &aclChecker{tree: znode.New(znode.Options{}), ids: l.OnlyAs}
-	for _, f := range d.snapshots {
-		if _, err := f.readSnapshot(d.acls); err != nil && !errors.Is(err, ErrStop) {
-			return nil, err
-		}
-	}
 	return d, nil
 }
 
@@ -118,33 +100,4 @@ func (b pacedBuilder) AddNode(path string, data []byte, acl int64, st *proto.Sta
 		return err
 	}
 	return b.Builder.AddNode(path, data, acl, st)
-}
-
-// mayBeginRun reports whether z may be the first transaction of a run.
-func (d *dataDir) mayBeginRun(z proto.Zxid) bool {
-	precedes := func(f file) bool { return storage.Follows(f.zxid, z) }
-	return d.acls == nil || slices.ContainsFunc(d.snapshots, precedes)
-}
-
-// aclChecker finds the ACLs in snapshots and transactions that shut some identities out.
-type aclChecker struct {
-	storage.NopBuilder
-	tree *znode.Tree // is empty, and only compares ACLs
-	ids  []proto.ID
-	txn  []byte
-}
-
-func (c *aclChecker) AddACL(_ int64, acl []proto.ACL) error {
-	if !c.tree.Permits(acl, proto.PermRead, c.ids) {
-		return ErrProtected
-	}
-	return nil
-}
-
-// AddNode ends the reading, because a snapshot has all ACLs before its first node.
-func (*aclChecker) AddNode(string, []byte, int64, *proto.StatPersisted) error { return ErrStop }
-
-func (c *aclChecker) mayRead(rec *storage.Record) bool {
-	c.txn = append(rec.Header.Append(c.txn[:0]), rec.Body...)
-	return c.tree.MayReadTxn(c.txn, c.ids)
 }

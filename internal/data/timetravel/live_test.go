@@ -43,27 +43,6 @@ func TestLiveLoadsOnlyTheSubtree(t *testing.T) {
 	}
 }
 
-func TestLiveHidesWhatACLsMayHaveProtected(t *testing.T) {
-	visitor := timetravel.Live{OnlyAs: []proto.ID{{Scheme: "ip", ID: "127.0.0.1"}}}
-	private := []proto.ACL{
-		{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: "a:b"}},
-		{Perms: proto.PermAll &^ proto.PermRead, ID: visitor.OnlyAs[0]},
-	}
-	d := timetraveltest.New(t)
-	d.Txn(1, 1, proto.OpCreate, &proto.CreateTxn{Path: "/a", ACL: private})
-	d.Snapshot()
-	d.Purge()
-	d.Txn(1, 1, proto.OpSetData, &proto.SetDataTxn{Path: "/a", Data: []byte("secret")})
-	d.Txn(1, 1, proto.OpDelete, &proto.DeleteTxn{Path: "/a"})
-	d.Snapshot()
-	d.Create(1, "/b", false)
-	_, err := timetravel.OpenLive(d.Path, "", visitor)
-	require.ErrorIs(t, err, timetravel.ErrProtected)
-
-	d.Remove("snapshot.1")
-	expectCalls(t, must.Get(timetravel.OpenLive(d.Path, "", visitor))(t), "begin(keys false) 0x4")
-}
-
 // A subtree and its ancestors are the same as in the whole state, after any transactions.
 func TestSubtreeAgreesWithWholeState(t *testing.T) {
 	paths := []string{"/a", "/ab", "/c", "/a/b", "/a/b*", "/a/c", "/ab/b", "/a/b/c", "/a/c/d"}

@@ -9,6 +9,8 @@
 package metrics
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -97,6 +99,10 @@ func (g *GaugeSet) Reset() {}
 // Registry holds metrics in the order in which they were added. Its methods may be called
 // concurrently.
 type Registry struct {
+	// HidesNamespaces, if it is set before the first use, reports whether [Registry.All] must leave
+	// out the metrics whose keys are the names of top-level znodes.
+	HidesNamespaces func() bool
+
 	mu   sync.Mutex
 	list []Metric // guarded by mu; append only
 }
@@ -127,8 +133,17 @@ func (r *Registry) GaugeSet(name string, compute func(yield func(key string, val
 	r.Add(&GaugeSet{name: name, compute: compute})
 }
 
-// All returns the metrics in order.
+// All returns the metrics that may be shown, in order.
 func (r *Registry) All() []Metric {
+	if r.HidesNamespaces == nil || !r.HidesNamespaces() {
+		return r.all()
+	}
+	return slices.DeleteFunc(slices.Clone(r.all()), func(m Metric) bool {
+		return strings.HasSuffix(m.Name(), "_per_namespace")
+	})
+}
+
+func (r *Registry) all() []Metric {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.list[:len(r.list):len(r.list)]
@@ -154,7 +169,7 @@ func (r *Registry) Values(yield func(name string, value any)) {
 // Reset resets all metrics. ZooKeeper's four-letter word srst does this, and also resets the
 // server's own statistics.
 func (r *Registry) Reset() {
-	for _, m := range r.All() {
+	for _, m := range r.all() {
 		m.Reset()
 	}
 }

@@ -2,6 +2,8 @@ package sock
 
 import (
 	"bufio"
+	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
@@ -50,3 +52,16 @@ func findListeners(table string, size int, port uint16, ips ...netip.Addr) (foun
 	}
 	return found
 }
+
+// tableAddr formats the last size bytes of an address, and its port, as Linux's tables do.
+func tableAddr(a netip.AddrPort, size int) string {
+	var text []byte
+	bytes := a.Addr().As16()
+	for word := range slices.Chunk(bytes[len(bytes)-size:], 4) {
+		text = fmt.Appendf(text, "%08X", binary.NativeEndian.Uint32(word))
+	}
+	return fmt.Sprintf("%s:%04X", text, a.Port())
+}
+
+// uidColumn is the column with the user in Linux's tables of sockets.
+const uidColumn = 7

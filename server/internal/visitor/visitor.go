@@ -68,27 +68,18 @@ func NewGuard(in Inspector) *guard.Guard {
 func (in *Inspector) inspect(
 	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
 ) error {
-	err := in.collect(ctx, need, v, f)
 	f.SuperOnly = in.Config.Admin.SuperOnly
-	// Any client can become etcd's root while authentication is off. So that role counts only on a
-	// server without ZooKeeper clients.
-	isAdministrator := slices.Contains(v.IDs, proto.ID{Scheme: "super"}) || (f.OnlyEtcd && f.EtcdRoot)
-	if f.SuperOnly && !isAdministrator {
-		f.AuthLevel = min(f.AuthLevel, guard.NoPermission)
-	}
-	return err
-}
-
-func (in *Inspector) collect(
-	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
-) error {
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
 	f.HasViewers = len(in.Config.Admin.Viewers) > 0
 	f.IsViewer = need == guard.Clients && (in.isViewer(v) || in.isMember(v))
-	if need == guard.Clients && in.hangs() {
-		f.EtcdUsers = in.Keys != nil // what is not known counts as enabled
+	concernsEtcd := f.OnlyEtcd || need > guard.Orders
+	if in.Keys == nil || need == guard.Reports || !concernsEtcd {
+		return nil
+	}
+	if worksWhileHanging(need) && in.hangs() {
+		f.EtcdUsers = true // what is not known counts as enabled
 		return nil
 	}
 	return in.inspectEtcd(need, v, f)
@@ -137,7 +128,8 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 	plain, secure := in.Clients.Addrs()
 	add(plain, false)
 	add(secure, true)
-	f.OnlyEtcd = in.Config.Etcd.Member && len(f.ClientPorts) == 0
+	f.OnlyEtcd = in.Config.Etcd.Member && len(f.ClientPorts) == 0 &&
+		!slices.ContainsFunc(in.Members.Roster().Members, hasClientPort)
 	// The AdminServer has another trust store than the client ports.
 	source := in.Security.Certificates()
 	f.ClientCertificate = source != nil && v.TLS != nil &&
@@ -145,10 +137,15 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 	f.CertificateIsScheme = slices.Contains(in.Config.Auth.EnforceSchemes, "x509")
 }
 
+func hasClientPort(m roster.Member) bool { return m.Client != "" || m.SecureClient != "" }
+
+// super is the identity of the password superDigest, and of the certificate superUser.
+var super = proto.ID{Scheme: "super"}
+
 // inspectIdentity compares the visitor's credentials with the ACLs.
 func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts) {
 	if f.AtSocket {
-		f.AuthLevel, v.IDs = guard.NamedSecret, []proto.ID{{Scheme: "super"}}
+		f.AuthLevel, v.IDs = guard.Super, []proto.ID{super}
 		return
 	}
 	if v.Scheme == "" {
@@ -174,14 +171,15 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 	if r == nil {
 		// Profiles show why a server hangs. Its ACLs cannot be read then, but super needs none.
 		f.AuthLevel = guard.NoPermission
-		if slices.Contains(ids, proto.ID{Scheme: "super"}) {
-			f.AuthLevel, v.IDs = guard.NamedSecret, ids
+		if slices.Contains(ids, super) {
+			f.AuthLevel, v.IDs = guard.Super, ids
 		}
 		return
 	}
 	defer in.State.RUnlock()
 	f.AuthLevel = authLevel(r.Tree(), v.Scheme, ids)
-	if v.Scheme == "x509" && f.AuthLevel == guard.Anonymous {
+	isNamed := f.AuthLevel == guard.Super || (f.AuthLevel > guard.Anonymous && !f.SuperOnly)
+	if v.Scheme == "x509" && !isNamed {
 		ids = nil // the subject counts only if a client port accepts it
 	}
 	f.LacksScheme = in.Security.LacksScheme(ids)
@@ -190,31 +188,16 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 	if ids == nil || f.LacksScheme {
 		v.IDs = atPort
 	}
-	v.OnlyAs = nil
-	if f.AuthLevel != guard.Anonymous || f.CountsAsLocal() || f.Policy == conf.AnonymousAllow {
-		return
-	}
-	v.OnlyAs = atPort
-	switch need {
-	case guard.Restore:
-		f.ShutOut = !r.Tree().MayChangeAll(atPort)
-	case guard.Snapshot, guard.Backup, guard.Clients:
-		f.ShutOut = !r.Tree().MayReadAll(atPort)
-	case guard.Leadership:
-		f.MayReconfigure = in.Config.Quorum.Reconfig && mayWriteConfig(r.Tree(), atPort)
-	}
 }
 
-// mayWriteConfig reports whether identities have the permission that reconfig needs.
-func mayWriteConfig(tree *znode.Tree, ids []proto.ID) bool {
-	node := tree.Lookup("/zookeeper/config")
-	return node != nil && tree.PermitsAll(tree.ACL(node), proto.PermWrite, ids)
+func worksWhileHanging(need guard.Need) bool {
+	return need <= guard.Diagnostics || need == guard.Clients
 }
 
 // lock takes the state lock for reading. For what must also work on a server that hangs, it may
 // give up and return nil.
 func (in *Inspector) lock(need guard.Need) *replica.Replica {
-	if need > guard.Profiles && need != guard.Clients {
+	if !worksWhileHanging(need) {
 		return in.State.RLock()
 	}
 	return in.Progress.LockForReport(in.State)
@@ -231,6 +214,9 @@ func (in *Inspector) hangs() bool {
 
 // authLevel returns what the ACL of / says about identities.
 func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel {
+	if slices.Contains(ids, super) {
+		return guard.Super
+	}
 	acl := tree.ACL(tree.Lookup("/"))
 	if !tree.PermitsAll(acl, proto.PermAll, ids) {
 		return guard.NoPermission
@@ -251,9 +237,6 @@ func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel 
 
 // inspectEtcd checks the visitor's certificate and user for the etcd API.
 func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (err error) {
-	if in.Keys == nil || (need <= guard.Profiles && f.AuthLevel != guard.Anonymous) {
-		return nil
-	}
 	f.EtcdCertificate = v.TLS != nil && in.etcdAccepts(v)
 	name := v.EtcdUser
 	byCertificate := name == "" && f.EtcdCertificate && in.Config.Etcd.ClientCertAuth
@@ -272,12 +255,7 @@ func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts
 	})
 	f.EtcdUsers = users.Enabled || !hasKeys || err != nil // what is not known counts as enabled
 	switch {
-	case need == guard.Clients:
-	case f.AuthLevel < guard.Anonymous:
-		return nil
-	case need == guard.Leadership, need == guard.Orders:
 	case need != guard.Backup:
-		return nil
 	case in.Keys.Differs():
 		return keyspace.ErrNoBackup
 	case !hasKeys:

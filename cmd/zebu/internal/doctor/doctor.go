@@ -36,10 +36,6 @@ type State struct {
 	// LostSettings are the warnings about settings that ZooKeeper has and zebu would not.
 	LostSettings []string
 	MaxBuffer    int // jute.maxbuffer, as zebu would have it
-	// ConfigAdminOpen is true if that zoo.cfg opens the AdminServer to other machines.
-	ConfigAdminOpen bool
-	// ConfigAdminOpenLocally is true if it lets all local users pass the ACLs.
-	ConfigAdminOpenLocally bool
 
 	// Unfit has the rows of the checklist that a zoo.cfg fails, if HasSettings is true. That can
 	// also be the file of this machine.
@@ -148,7 +144,6 @@ func Check(state *State) []Finding {
 	all.checkEvents(state.timeline.Entries)
 	all.checkRefusedResponses(state.timeline.Entries)
 	all.checkTimelineGaps(state)
-	all.checkAdminServers(state)
 	all.checkMigration(state)
 	all.checkProduction(state)
 	all.checkCoverage(state)

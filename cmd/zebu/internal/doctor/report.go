@@ -11,7 +11,6 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/access/guard"
 	"zebu/internal/checklist"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/terminal"
@@ -92,8 +91,7 @@ func newState(e *statusreport.Report) *State {
 func (s *State) addConfig(o conf.Options) {
 	c, errs := conf.Inspect(o)
 	errs = append(errs, c.StartErrors()...)
-	s.HasConfig, s.ConfigAdminOpen = true, guard.MayBeOpen(c)
-	s.ConfigAdminOpenLocally = guard.MayBeOpenLocally(&c.Admin)
+	s.HasConfig = true
 	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
 		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
 	}

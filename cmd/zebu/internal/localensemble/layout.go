@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 
 	"zebu/conf"
+	"zebu/internal/access/superpassword"
 	"zebu/internal/files"
 	"zebu/internal/preflight"
 	"zebu/internal/sys/vfs"
@@ -38,6 +39,8 @@ type layout struct {
 	base      int
 	tls       bool // all ports use TLS
 	admin     bool // the servers have an AdminServer
+
+	passwordFile, superDigest string // empty unless the command has made the password of super
 }
 
 // standalone reports whether the only server is a standalone one. With observers, it is the voter
@@ -180,6 +183,9 @@ func (l *layout) checkPortsFree() error {
 // write creates the directories, zoo.cfg and myid of every server. It keeps the data of an earlier
 // run.
 func (l *layout) write() error {
+	if err := l.ensurePassword(); err != nil {
+		return err
+	}
 	for id := 1; id <= l.size(); id++ {
 		if err := vfs.MkdirAll(l.data(id), 0o750); err != nil {
 			return err
@@ -204,6 +210,16 @@ func (l *layout) write() error {
 	return nil
 }
 
+// ensurePassword gives the consoles an administrator, unless the environment names one.
+func (l *layout) ensurePassword() (err error) {
+	if l.admin {
+		c, _ := conf.Inspect(conf.Options{Env: os.Getenv}) // the servers report the errors
+		l.passwordFile, err = superpassword.Ensure(&c.Auth, l.dir)
+		l.superDigest = c.Auth.SuperDigest
+	}
+	return err
+}
+
 // configText returns the zoo.cfg of a server.
 func (l *layout) configText(id int) string {
 	portKey := "clientPort"
@@ -219,20 +235,20 @@ tickTime=2000
 initLimit=10
 syncLimit=5
 maxClientCnxns=0
-4lw.commands.whitelist=*
+4lw.commands.whitelist=%s
 admin.enableServer=%t
 autopurge.purgeInterval=1
 etcd.clientPort=%d
 etcd.clientPortAddress=%s
-`, id, portKey, l.base+id-1, portKey, loopback, propertyValue(l.data(id)), l.admin,
-		l.etcdPort(id), loopback)
+`, id, portKey, l.base+id-1, portKey, loopback, propertyValue(l.data(id)),
+		strings.Join(conf.Default().FourLetterWords, ","), l.admin, l.etcdPort(id), loopback)
 	if l.admin {
 		fmt.Fprintf(&b, "admin.serverAddress=%s\nadmin.serverPort=%d\nadmin.forceHttps=%t\n",
 			loopback, l.adminPort(id), l.tls)
+		b.WriteString(conf.AnonymousKey + "=" + conf.AnonymousAuto + "\n")
 	}
-	if l.admin && l.tls {
-		// A browser has no client certificate, and only this machine reaches the AdminServer.
-		b.WriteString(conf.AnonymousKey + "=" + conf.AnonymousAllow + "\n")
+	if l.passwordFile != "" {
+		b.WriteString(conf.SuperDigestKey + "=" + l.superDigest + "\n")
 	}
 	if l.tls {
 		b.WriteString(l.tlsConfigText(id))

@@ -15,6 +15,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/internal/access/superpassword"
 	"zebu/internal/client"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/ui"
@@ -123,7 +124,7 @@ func (e *ensemble) printHelp() {
 		"         or: etcdctl --endpoints %s\n\n",
 		l.describe(), l.dir, l.connectString()+l.clientFlags(), l.endpoints()+l.clientFlags())
 	if l.admin {
-		fmt.Fprintf(e.out, "Consoles: %s\n\n", l.consoles())
+		fmt.Fprintf(e.out, "Consoles: %s\n%s\n", l.consoles(), superpassword.Hint(l.passwordFile))
 	}
 	table := ui.NewTable("SERVER", "CLIENTS", "PID", "LOG")
 	for _, m := range e.members {

@@ -72,8 +72,12 @@ func (l *layout) tlsConfigText(id int) string {
 ssl.trustStore.location=DIR
 etcd.certFile=DIR/tls.crt
 etcd.keyFile=DIR/tls.key
-etcd.trustedCAFile=DIR/ca.crt
 `
+	if l.admin { // a browser has no certificate, and the console grants no more than these ports
+		text += "ssl.clientAuth=want\n"
+	} else {
+		text += "etcd.trustedCAFile=DIR/ca.crt\n"
+	}
 	if !l.standalone() || l.admin { // the AdminServer uses these stores too
 		text += "ssl.quorum.keyStore.location=DIR\nssl.quorum.trustStore.location=DIR\n"
 	}

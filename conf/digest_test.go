@@ -1,11 +1,9 @@
-package clients
+package conf
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
-	"zebu/conf"
 )
 
 // TestDigestAlgorithms compares the digests of "u:p" with those of Python's hashlib.
@@ -24,7 +22,7 @@ func TestDigestAlgorithms(t *testing.T) {
 		"SHA3-384":    "u:d4zgobLcJSLRER2rxMYl64bQqLziPCVxzKEWJoX+pEfq/zm0wPI8ZyXDgZrO/jZl",
 		"SHA3-512":    "u:CxK7PYZe5JmbxbczQTl9zOaNZXrjA0kC+0x9tzWMsGKrpYRMUAdSUKhye+ylfkRhhXm3ReL68pT1mUct81OUyQ==",
 	} {
-		got := newAuthenticator(&conf.Auth{DigestAlg: name}).digestOf("u:p")
+		got := (&Auth{DigestAlg: name}).DigestID("u:p")
 		assert.Equal(t, want, got, name)
 	}
 }

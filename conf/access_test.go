@@ -1,0 +1,42 @@
+package conf
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestAnonymousAccess(t *testing.T) {
+	const anonymous, superOnly = AnonymousKey + "=", SuperOnlyKey + "="
+	for _, tt := range []struct {
+		lines, policy string
+		superOnly     bool
+		warning       string
+	}{
+		{"", AnonymousDeny, true, ""},
+		{superOnly + "false", AnonymousDeny, false, ""},
+		{anonymous + "auto", AnonymousAuto, true, ""},
+		{anonymous + "allow", AnonymousAllow, false, ""},
+		{anonymous + "allow " + superOnly + "false", AnonymousAllow, false, ""},
+		{anonymous + "allow " + superOnly + "true", AnonymousDeny, true, "this means deny"},
+		{anonymous + "owner", AnonymousDeny, true, "this means deny"},
+		{anonymous + "allow " + anonymous + "owner", AnonymousDeny, true, "this means deny"},
+	} {
+		c := mustLoad(t, base+strings.ReplaceAll(tt.lines, " ", "\n"), Options{})
+		assert.Equal(t, tt.policy, c.Admin.Anonymous, tt.lines)
+		assert.Equal(t, tt.superOnly, c.Admin.SuperOnly, tt.lines)
+		assert.Contains(t, warningOf(c, AnonymousKey), tt.warning, tt.lines)
+	}
+}
+
+// People begin their own files with the text of the built-in one, and then change the addresses.
+func TestOnlyTheBuiltInConfigurationShowsData(t *testing.T) {
+	assert.Equal(t, AnonymousAuto, Default().Admin.Anonymous)
+	assert.Equal(t, AnonymousDeny, mustLoad(t, DefaultText(), Options{}).Admin.Anonymous)
+}
+
+func TestTextHasNoComments(t *testing.T) {
+	c := mustLoad(t, "# password=old\n"+base+"  ! older\r\ntickTime=77\n#last", Options{})
+	assert.Equal(t, base+"tickTime=77\n", c.Text)
+}
