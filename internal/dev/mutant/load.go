@@ -85,6 +85,7 @@ func (p *listed) mutations(
 	}
 	info := &types.Info{
 		Types:     map[ast.Expr]types.TypeAndValue{},
+		Defs:      map[*ast.Ident]types.Object{},
 		Uses:      map[*ast.Ident]types.Object{},
 		Instances: map[*ast.Ident]types.Instance{},
 	}

@@ -30,7 +30,7 @@ type Kind string
 // The kinds of mutations.
 const (
 	Fsync      Kind = "fsync"      // an fsync is dropped
-	Permission Kind = "permission" // a check always passes, or accepts another permission
+	Permission Kind = "permission" // a check or one of its conditions is changed
 )
 
 // WriteMutations is [WriteOverlay] for mutations. Each has its index as its number.
@@ -70,6 +70,7 @@ type mutationFinder struct {
 	info   *types.Info
 
 	function string            // the one being visited
+	isCheck  bool              // its conditions decide about access
 	dropped  map[ast.Expr]bool // expressions that are dropped with their statement
 	repeats  map[string]int    // how often each change has occurred
 	found    []Mutation
@@ -79,7 +80,7 @@ func (f *mutationFinder) find(syntax *ast.File) []Mutation {
 	f.dropped, f.repeats = map[ast.Expr]bool{}, map[string]int{}
 	for _, declaration := range syntax.Decls {
 		if function, ok := declaration.(*ast.FuncDecl); ok {
-			f.function = function.Name.Name
+			f.function, f.isCheck = function.Name.Name, f.decidesAccess(function)
 			ast.Inspect(function, f.visit)
 		}
 	}
@@ -97,7 +98,9 @@ func (f *mutationFinder) visit(node ast.Node) bool {
 	case *ast.CommClause:
 		f.dropStatements(n.Body)
 	case *ast.IfStmt:
-		f.add(n.Cond, "is false", "(($0) && !$bug)")
+		f.force(n.Cond, n.Cond, false)
+	case *ast.SwitchStmt:
+		f.changeCases(n)
 	case *ast.AssignStmt:
 		if f.text(n.Lhs[0]) == "perms" {
 			f.changePermissions(n, n.Rhs[0], needsAll)
@@ -203,13 +206,35 @@ func (f *mutationFinder) changeCondition(e *ast.BinaryExpr) {
 	case isComparison:
 		wrong := f.text(e.X) + " " + other.String() + " " + f.text(e.Y)
 		f.add(e, "has "+other.String(), "(!$bug && $0 || $bug && "+wrong+")")
-	case e.Op == token.LAND:
-		f.add(e.X, "is true", "(($0) || $bug)")
-		f.add(e.Y, "is true", "(($0) || $bug)")
-	case e.Op == token.LOR:
-		f.add(e.X, "is false", "(($0) && !$bug)")
-		f.add(e.Y, "is false", "(($0) && !$bug)")
+	case e.Op == token.LAND, e.Op == token.LOR:
+		f.force(e, e.X, e.Op == token.LAND)
+		f.force(e, e.Y, e.Op == token.LAND)
 	}
+}
+
+// changeCases treats the cases of a switch without a tag like a chain of if statements.
+func (f *mutationFinder) changeCases(s *ast.SwitchStmt) {
+	if s.Tag != nil {
+		return
+	}
+	for _, clause := range s.Body.List {
+		for _, condition := range clause.(*ast.CaseClause).List {
+			f.force(condition, condition, false)
+		}
+	}
+}
+
+// force adds the mutation that gives a part of a condition a fixed value.
+func (f *mutationFinder) force(condition, part ast.Expr, value bool) {
+	change, replacement := "is false", "(($0) && !$bug)"
+	if value {
+		change, replacement = "is true", "(($0) || $bug)"
+	}
+	var kind Kind
+	if f.isCheck || accessSetting.MatchString(f.text(condition)) {
+		kind = Permission
+	}
+	f.addPart(kind, part, part, change, replacement)
 }
 
 func (f *mutationFinder) add(n ast.Node, change, replacement string) {

@@ -27,7 +27,7 @@ type file struct{}
 func (file) Sync() error  { print("sync "); return nil }
 func (file) Close() error { print("close "); return nil }
 
-func Permits(perm int32) bool { return perm&proto.PermAdmin != 0 }
+func Permits(perm int32) bool { return perm&proto.PermAdmin != 0 && perm > 0 }
 
 func save(f file) error {
 	defer print("done")
@@ -41,6 +41,9 @@ func clip(b []byte, n int) (c []byte) {
 	const isBig = 2 > 1
 	if n < 3 && isBig {
 		c = slices.Clone(b)
+	}
+	switch {
+	case n == 1:
 	}
 	panic(c)
 }
@@ -83,24 +86,28 @@ func TestMutations(t *testing.T) {
 	const same, admitted = "sync close done", "admitted sync close done"
 	const check = "permission save: `Permits(proto.PermRead)` "
 	assert.Equal(t, map[string]string{
-		"Sync: `print(\"sync \")` is dropped":      "close done",
-		"Close: `print(\"close \")` is dropped":    "sync done",
-		"save: `defer print(\"done\")` is dropped": "sync close ",
-		"save: `Permits(proto.PermRead)` is false": same,
-		"save: `print(\"admitted \")` is dropped":  same,
-		"save: `f.Close()` is dropped":             "sync done",
-		"fsync save: `f.Sync()` is dropped":        "close done",
-		check + "always passes":                    admitted,
-		check + "also accepts WRITE":               same,
-		check + "also accepts CREATE":              same,
-		check + "also accepts DELETE":              same,
-		check + "also accepts ADMIN":               admitted,
-		"clip: `c = slices.Clone(b)` is dropped":   same,
-		"clip: `isBig` is true":                    same,
-		"clip: `n < 3 && isBig` is false":          same,
-		"clip: `n < 3` has <=":                     same,
-		"clip: `n < 3` is true":                    same,
-		"clip: `slices.Clone(b)` does not copy":    same,
-		"main: `_ = save(file{})` is dropped":      "",
+		"Sync: `print(\"sync \")` is dropped":                     "close done",
+		"Close: `print(\"close \")` is dropped":                   "sync done",
+		"save: `defer print(\"done\")` is dropped":                "sync close ",
+		"save: `Permits(proto.PermRead)` is false":                same,
+		"save: `print(\"admitted \")` is dropped":                 same,
+		"save: `f.Close()` is dropped":                            "sync done",
+		"fsync save: `f.Sync()` is dropped":                       "close done",
+		"permission Permits: `perm&proto.PermAdmin != 0` is true": admitted,
+		"permission Permits: `perm > 0` is true":                  same,
+		"Permits: `perm > 0` has >=":                              same,
+		"clip: `n == 1` is false":                                 same,
+		check + "always passes":                                   admitted,
+		check + "also accepts WRITE":                              same,
+		check + "also accepts CREATE":                             same,
+		check + "also accepts DELETE":                             same,
+		check + "also accepts ADMIN":                              admitted,
+		"clip: `c = slices.Clone(b)` is dropped":                  same,
+		"clip: `isBig` is true":                                   same,
+		"clip: `n < 3 && isBig` is false":                         same,
+		"clip: `n < 3` has <=":                                    same,
+		"clip: `n < 3` is true":                                   same,
+		"clip: `slices.Clone(b)` does not copy":                   same,
+		"main: `_ = save(file{})` is dropped":                     "",
 	}, got)
 }

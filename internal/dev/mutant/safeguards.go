@@ -10,15 +10,19 @@ import (
 )
 
 // This file recognises fsyncs and permission checks by their names. A new one is mutated if it has
-// such a name, and so is each call of a wrapper.
+// such a name, and so is each call of a wrapper. So are the conditions inside a check.
 
 var (
 	fsyncName = regexp.MustCompile(`^([sS]ync([A-Z].*)?|Fsync|Fdatasync)$`)
 	checkName = regexp.MustCompile(`^([pP]ermits?([A-Z].*)?|.*Permitted|[aA]uthorize([A-Z].*)?|` +
-		`[mM]ay(Read|ReadAll|ReadTxn|ChangeAll|WriteConfig|Call|MoveLeader)|(Subject)?Allowed|` +
-		`HasRole|RosterIsPublic)$`)
+		`[mM]ay(Read|WriteConfig|Call|MoveLeader)|(Subject)?Allowed|` +
+		`HasRole|RosterIsPublic|rootIsPublic)$`)
 	// refusalName matches the checks that refuse if they are true.
 	refusalName = regexp.MustCompile(`^(isFromOtherSite|LacksScheme)$`)
+	// accessSetting matches the conditions that decide about access wherever they are.
+	accessSetting = regexp.MustCompile(`SuperOnly|SkipACL|Admin\.Anonymous`)
+	// accessFile matches the files in which all conditions do.
+	accessFile = regexp.MustCompile(`^internal/access/guard/(decide|view)\.go$`)
 	// checksIn has the further names of checks in single packages.
 	checksIn = map[string]*regexp.Regexp{
 		"zebu/admin":                   regexp.MustCompile(`^checkAccess$`),
@@ -49,6 +53,10 @@ func isPermissionCheck(callee types.Object) bool {
 	further := checksIn[packageOf(callee)]
 	return checkName.MatchString(callee.Name()) ||
 		(further != nil && further.MatchString(callee.Name()))
+}
+
+func (f *mutationFinder) decidesAccess(function *ast.FuncDecl) bool {
+	return accessFile.MatchString(f.file) || isPermissionCheck(f.info.Defs[function.Name])
 }
 
 // otherEtcdCheck has the call that checks for writing instead of reading, or the reverse.
