@@ -22,7 +22,7 @@ func expectAt(t *testing.T, server string, wantCode int, want string, args ...st
 
 func TestToolsNeedNoAdminServer(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "audit.log")
-	s := zebutest.Start(t, "zebu.admin.anonymous=deny", "audit.enable=true", "zebu.audit.file="+log)
+	s := zebutest.Start(t, "audit.enable=true", "zebu.audit.file="+log)
 	for _, server := range []string{s.ConnectString(), "http://" + s.EtcdEndpoints()[0]} {
 		expectAt(t, server, 0, "Saved the state", "backup", t.TempDir())
 		expectAt(t, server, 0, "started at zxid", "events")
@@ -44,8 +44,9 @@ func TestSettingsRestrictTheSocket(t *testing.T) {
 }
 
 func TestCredentialsChooseTheAdminServer(t *testing.T) {
-	s := zebutest.Start(t, "admin.enableServer=true", "admin.serverPort=0", "zebu.admin.anonymous=deny")
+	s := zebutest.Start(t, "admin.enableServer=true", "admin.serverPort=0")
 	expectAt(t, s.ConnectString(), 0, "Saved the state", "backup", t.TempDir())
+	expectAt(t, s.ConnectString(), 0, "Saved the state", "backup", t.TempDir(), "--etcd-user=a:b")
 	expectAt(t, s.ConnectString(), 1, "access denied", "backup", t.TempDir(), "--auth=digest:a:b")
 }
 

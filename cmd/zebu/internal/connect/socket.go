@@ -155,12 +155,12 @@ func (c *contact) explainNoSocket() {
 	}
 }
 
-// prefersAdmin reports whether the user has named an AdminServer, or credentials for one. The
+// prefersAdmin reports whether the user has named an AdminServer, or an identity for one.
+// Certificates and etcd users do not count, because they are usually for the client ports. The
 // contacts must have only their named addresses yet.
 func (s *search) prefersAdmin() bool {
 	isAdmin := func(c *contact) bool { return c.Admin != "" }
-	return s.identity != Auth{} || s.EtcdUser != "" || s.dialTLS != nil ||
-		slices.ContainsFunc(s.contacts, isAdmin)
+	return s.identity != Auth{} || slices.ContainsFunc(s.contacts, isAdmin)
 }
 
 func withoutScheme(url string) string { return url[strings.LastIndex(url, "/")+1:] }
