@@ -137,6 +137,9 @@ func sorted(s string) string {
 
 // TestCommandsAsApache compares the commands with the answers of Apache ZooKeeper 3.9.5 in the same
 // state. They must have the same bytes, except for the version and what norm removes.
+// remedy matches what zebu adds to ZooKeeper's refusals.
+var remedy = regexp.MustCompile(`: this needs an administrator[^"]*`)
+
 func TestCommandsAsApache(t *testing.T) {
 	for _, tt := range apacheCases {
 		b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", tt.golden+".txt"))
@@ -150,6 +153,7 @@ func TestCommandsAsApache(t *testing.T) {
 		if strconv.Itoa(gotCode) != code {
 			t.Errorf("%s: status %d, Apache %s", tt.golden, gotCode, code)
 		}
+		got = remedy.ReplaceAllString(got, "")
 		got, want = norm(version.ReplaceAllString(got, "VERSION")), norm(version.ReplaceAllString(want, "VERSION"))
 		if got != want {
 			t.Errorf("%s:\n%s\nApache:\n%s", tt.golden, got, want)
@@ -216,7 +220,7 @@ func TestSnapshot(t *testing.T) {
 	const path, super = "/commands/snapshot", "digest super:test"
 	code, _, body := ask(t, h, http.MethodGet, path, "digest other:test", "")
 	assert.Equal(t, 403, code, "not allowed")
-	assert.Contains(t, body, `"Not authorized"`, "not allowed")
+	assert.Contains(t, body, `"Not authorized: this needs an administrator`, "not allowed")
 	code, _, _ = ask(t, h, http.MethodGet, path, "ip", "")
 	assert.Equal(t, 403, code, "by address")
 	code, header, body := ask(t, h, http.MethodGet, path, super, "")

@@ -35,7 +35,7 @@ func TestShedConnections(t *testing.T) {
 		{`{"percentage":"0"}`, ok, `"connections_shed" : 0,`},
 		{`{"percentage":100}`, ok, "\"connections_shed\" : 1,\n  \"percentage_requested\" : 100,"},
 	} {
-		w := g.ask(visitor{}, "POST /commands/shed_connections", []byte(tt.body))
+		w := g.ask(visitor{auth: asSuper}, "POST /commands/shed_connections", []byte(tt.body))
 		assert.Equal(t, tt.code, w.Code, tt.body)
 		assert.Contains(t, w.Body.String(), tt.want, tt.body)
 	}

@@ -147,7 +147,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 		loaded := make(chan error, 1)
 		go func() { loaded <- b.load(running, 0, &b.withBackup) }()
 		begin := time.Now()
-		err := b.zebuCommand(ctx, "backup", b.admins, backupDir(i)).Run()
+		err := b.zebuCommand(ctx, "backup", "--auth", asSuper, b.admins, backupDir(i)).Run()
 		b.times = append(b.times, time.Since(begin))
 		stop()
 		if err := errors.Join(err, <-loaded); err != nil {
@@ -160,7 +160,7 @@ func (b *backupBench) snapshots(ctx context.Context) error {
 func backupDir(round int) string { return fmt.Sprint("backup", round) }
 
 func (b *backupBench) follow(ctx context.Context) error {
-	cmd := b.zebuCommand(ctx, "backup", "--follow", b.admins, backupDir(0))
+	cmd := b.zebuCommand(ctx, "backup", "--follow", "--auth", asSuper, b.admins, backupDir(0))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err

@@ -168,6 +168,9 @@ func (c *cluster) printLogs() {
 	}
 }
 
+// asSuper is the value of --auth for the servers of [adminPort].
+const asSuper = "digest:super:test"
+
 // adminPort returns the address of a free port, and the lines that put the AdminServer there.
 func adminPort() (addr string, lines []string, err error) {
 	port, err := freeport.Next()
@@ -175,6 +178,7 @@ func adminPort() (addr string, lines []string, err error) {
 		"admin.enableServer=true",
 		"admin.serverAddress=127.0.0.1",
 		fmt.Sprint("admin.serverPort=", port),
+		"DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
 	}
 	return fmt.Sprint("127.0.0.1:", port), lines, err
 }

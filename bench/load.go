@@ -137,7 +137,7 @@ func loadCommand() *cobra.Command {
 	fl.StringVar(&f.profile, "profile", "",
 		"directory for a CPU profile of the server; needs --admin")
 	fl.StringVar(&f.admin, "admin", "",
-		"address of the server's admin port, with profiling enabled")
+		"address of the server's admin port, with profiling enabled; set ZEBU_AUTH too")
 	cmd.MarkFlagsRequiredTogether("profile", "admin")
 	return cmd
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -215,6 +216,8 @@ func saveProfile(ctx context.Context, admin string, d time.Duration, file string
 	if err != nil {
 		return err
 	}
+	auth := cmp.Or(os.Getenv("ZEBU_AUTH"), asSuper)
+	req.Header.Set("Authorization", strings.Replace(auth, ":", " ", 1))
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return fmt.Errorf("profile: %w", err)

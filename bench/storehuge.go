@@ -106,7 +106,8 @@ func (s *store) snapshot(ctx context.Context) error {
 func (s *store) backup(ctx context.Context) error {
 	dir := filepath.Join(s.dir, "backup")
 	defer os.RemoveAll(dir)
-	out, err := exec.CommandContext(ctx, s.runner.zebu, "backup", s.admin, dir).CombinedOutput()
+	cmd := exec.CommandContext(ctx, s.runner.zebu, "backup", "--auth", asSuper, s.admin, dir)
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}

@@ -184,8 +184,8 @@ func TestJavaRestrictionsOfTLS(t *testing.T) {
 func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
 	for line, stops := range map[string]bool{
 		"etcd.trustedCaFile=/a":     true,
-		"zebu.admin.anonymos=deny":  true,
-		"admin.anonymous=deny":      true,
+		"zebu.admin.sockt=false":    true,
+		"admin.anonymous=deny":      false,
 		"etcd.caFile=/a":            true,
 		"etcd.maxTxnOp=5":           false,
 		"zebu.admin.anonymous=deny": false,

@@ -81,6 +81,7 @@ func TestCheckCertificates(t *testing.T) {
 		c.write("myid", "1")
 		c.write("zoo.cfg", fmt.Sprintf("dataDir=%s\nclientPort=0\ninitLimit=5\nsyncLimit=5\n"+
 			"server.1=127.0.0.1:%d:%d\nserver.2=127.0.0.2:1:2\nserver.3=127.0.0.3:1:2\n"+
+			"X509AuthenticationProvider.superUser=CN=super\n"+
 			"admin.serverPort=0\nadmin.forceHttps=true\nadmin.serverAddress=127.0.0.1\n"+
 			"sslQuorum=true\nssl.quorum.trustStore.location=%s\nssl.quorum.keyStore.location=%s\n%s\n",
 			c.dir, c.port(), c.port(), good, tt.keyStore, tt.more))
@@ -104,6 +105,7 @@ ssl.keyStore.location=DIR
 ssl.trustStore.location=DIR
 admin.serverPort=0
 admin.forceHttps=true
+X509AuthenticationProvider.superUser=CN=super
 ssl.quorum.keyStore.location=DIR
 ssl.quorum.trustStore.location=DIR
 metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider

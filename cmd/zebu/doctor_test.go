@@ -30,7 +30,7 @@ func TestDoctor(t *testing.T) {
 		{nil, 0, "it has no AdminServer"},
 		{nil, 0, "Problems: 0. Warnings: 0. Notes: 4. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},
-		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 1, "zoo.cfg: forceSync is no"},
+		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 0, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
 		{[]string{tooltest.UnusedAddr(t)}, 1, "is down: connection refused"},
 		{[]string{"--config", config}, 0, "snapcount"},

@@ -204,6 +204,7 @@ admin.serverPort=ADMIN
 admin.forceHttps=true
 admin.needClientAuth=true
 admin.rateLimiterIntervalInMS=0
+X509AuthenticationProvider.superUser=CN=joe
 ssl.quorum.keyStore.location=CERTS
 ssl.quorum.trustStore.location=CERTS
 etcd.clientPortAddress=127.0.0.1

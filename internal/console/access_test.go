@@ -34,6 +34,11 @@ var (
 		"znode/acl znode/restore etcd/restore")
 )
 
+// withAuto replaces the value allow, which other tests use.
+func withAuto(o *Options) {
+	o.Config.Admin.Anonymous, o.Config.Admin.SuperOnly = conf.AnonymousAuto, true
+}
+
 func TestDataNeedsCredentials(t *testing.T) {
 	f := start(t)
 	must.Get(f.zk.SetACL(t.Context(), "/", append(creatorACL,
@@ -66,12 +71,12 @@ func TestSettingsThatLimitAccess(t *testing.T) {
 			func(o *Options) { o.Config.Etcd.CertFile, o.Config.Etcd.ClientCertAuth = "unused", true },
 			[]string{"etcd/signin", "etcd/list"},
 		},
-		"enforce.auth": {func(o *Options) {
+		"must authenticate": {func(o *Options) {
 			o.Config.Auth.Enforce, o.Config.Auth.EnforceSchemes = true, []string{"digest"}
 		}, readCalls},
 	} {
 		t.Run(reason, func(t *testing.T) {
-			f := start(t, tt.adjust)
+			f := start(t, withAuto, tt.adjust)
 			for _, name := range tt.calls {
 				f.want(headers{"Authorization": "ip"}, name, nil, 403, reason)
 			}
@@ -82,10 +87,13 @@ func TestSettingsThatLimitAccess(t *testing.T) {
 
 // TestConnectionProperties calls the handler with a certificate and another local address.
 func TestConnectionProperties(t *testing.T) {
-	f := start(t, func(o *Options) { o.Config.Auth.X509SuperUser = "CN=admin" })
+	f := start(t, func(o *Options) {
+		withAuto(o)
+		o.Config.Auth.X509SuperUser = "CN=admin"
+	})
 	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
 	for _, tt := range []struct{ name, call, want string }{
-		{"other", "znode/create", "all permissions"},
+		{"other", "znode/create", "needs an administrator"},
 		{"admin", "znode/create", "{}"},
 		{"admin", "etcd/list", "does not listen at 192.0.2.2"},
 	} {
@@ -205,7 +213,7 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 
 func TestSuperOnlyIgnoresTheRootACL(t *testing.T) {
 	f := start(t, func(o *Options) {
-		o.Config.Admin.SuperOnly = true
+		o.Config.Admin.Anonymous, o.Config.Admin.SuperOnly = conf.AnonymousDeny, true
 		o.Config.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 	})
 	byIP := []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "127.0.0.1"}}}
@@ -213,7 +221,7 @@ func TestSuperOnlyIgnoresTheRootACL(t *testing.T) {
 	for _, acl := range [][]proto.ACL{open, slices.Concat(open, creatorACL), creatorACL, byIP} {
 		must.Get(f.zk.SetACL(t.Context(), "/", acl, -1))(t)
 		for _, route := range []string{"order/check", "znode/history", "etcd/list", "viewer/check"} {
-			f.want(asOwner, route, named("/"), 403, "superOnly")
+			f.want(asOwner, route, named("/"), 403, "as super")
 			f.want(byAddress, route, named("/"), 403)
 			f.want(headers{"Authorization": "digest super:guess"}, route, named("/"), 403)
 			f.want(headers{"Authorization": "digest super:test"}, route, named("/"), 200)

@@ -2,15 +2,11 @@ package console
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
-	"net"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -135,24 +131,16 @@ func TestHistoryOfKeysWithoutTempDir(t *testing.T) {
 }
 
 // TestHistoryHidesDeletedSecrets calls the handler as an anonymous visitor from another machine.
-func TestHistoryHidesDeletedSecrets(t *testing.T) {
-	f := start(t)
-	history := func() string {
-		ctx := context.WithValue(t.Context(),
-			http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-		r := httptest.NewRequestWithContext(ctx,
-			"POST", "http://localhost/api/znode/history", strings.NewReader(`{"name":"L2E="}`))
-		r.Header.Set("Authorization", "ip")
-		w := httptest.NewRecorder()
-		New(f.Options).ServeHTTP(w, r)
-		return w.Body.String()
-	}
+// ACLs do not apply to earlier values. Nothing protects etcd keys while there are no users.
+func TestHistoryOfZnodesNeedsAnAdministrator(t *testing.T) {
+	f := start(t, withAuto)
 	f.create("/a", "")
-	assert.Contains(t, history(), `"type":"create"`)
-	must.Get(f.zk.SetACL(t.Context(), "/a", creatorACL, -1))(t)
-	assert.Contains(t, history(), "the ACL of a znode does not allow this")
-	f.delete("/a")
-	assert.Contains(t, history(), "the ACL of an earlier znode does not allow this")
+	f.put("/a", "")
+	f.want(byAddress, "znode/get", object{"path": "/a"}, 200, "!watches")
+	for _, name := range []string{"znode/history", "znode/restore"} {
+		f.want(byAddress, name, named("/a"), 403, "needs an administrator", `"signIn":"znode"`)
+	}
+	f.want(byAddress, "etcd/history", named("/a"), 200)
 }
 
 func TestVersionsAreLimited(t *testing.T) {

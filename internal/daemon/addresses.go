@@ -59,7 +59,9 @@ func (d *Daemon) printClientAddresses(w io.Writer) {
 			d.etcd.addr(), terminal.ShellWord(d.etcdEndpoint())+etcdTLSFlags(c))
 	}
 	d.printConsoleURL(w)
-	fmt.Fprint(w, superpassword.Hint(d.passwordFile))
+	if d.passwordFile != "" {
+		fmt.Fprint(w, superpassword.Hint(d.passwordFile))
+	}
 	if c.File == "" {
 		fmt.Fprintln(w, "Press Ctrl-C to stop. 'zebu server --help' explains how to use a zoo.cfg.")
 	}

@@ -19,6 +19,11 @@ import (
 	"zebu/internal/dev/zoocfg"
 )
 
+const (
+	asSuper     = "digest super:test"
+	superDigest = "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n"
+)
+
 // TestConsoleShowsElection watches an ensemble of three in the console while its leader stops.
 func TestConsoleShowsElection(t *testing.T) {
 	base := peertest.FreePorts(t, 12)
@@ -78,7 +83,8 @@ func TestConsoleShowsOutage(t *testing.T) {
 func startWithConsole(t *testing.T, base, i int) (stop func()) {
 	dir := t.TempDir()
 	text := fmt.Sprintf("dataDir=%s\ninitLimit=10\nsyncLimit=5\npreAllocSize=1024\n"+
-		"4lw.commands.whitelist=*\nadmin.serverAddress=127.0.0.1\nadmin.serverPort=%d\n", dir, base+i)
+		"admin.serverAddress=127.0.0.1\nadmin.serverPort=%d\nzebu.admin.anonymous=auto\n"+
+		superDigest, dir, base+i)
 	for n := range 3 {
 		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
 	}

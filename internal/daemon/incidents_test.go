@@ -29,7 +29,7 @@ func TestEventsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	dir := t.TempDir()
 	text := fmt.Sprintf("dataDir=%s\nclientPort=0\nclientPortAddress=127.0.0.1\n"+
 		"etcd.clientPort=0\netcd.clientPortAddress=127.0.0.1\nadmin.enableServer=false\n"+
-		"forceSync=no\npreAllocSize=64\n", dir)
+		"forceSync=no\npreAllocSize=64\nzebu.admin.anonymous=allow\n", dir)
 	cfg := zoocfg.LoadMember(t, dir, 1, text)
 	d, err := Open(Options{Config: cfg, Log: zap.NewNop()})
 	require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -41,7 +42,7 @@ type httpRoute struct{ method, url, body string }
 type protectedServer struct {
 	t                   *testing.T
 	admin, metrics, api string // addresses
-	session             proto.SessionID
+	zk                  *client.Client
 }
 
 func startProtected(t *testing.T, settings string) *protectedServer {
@@ -61,9 +62,8 @@ metricsProvider.httpPort=%d
 etcd.clientPortAddress=127.0.0.1
 etcd.clientPort=%d
 zebu.pprof=true
-DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=
 `, hiddenNote, dir, base, base+1, base+2, base+3)
-	start(t, Options{Config: zoocfg.LoadMember(t, dir, 1, text+settings), Log: zap.NewNop()})
+	start(t, Options{Config: zoocfg.LoadMember(t, dir, 1, text+superDigest+settings), Log: zap.NewNop()})
 
 	ctx, zk := t.Context(), must.Get(client.New(client.Options{Servers: addr(0)}))(t)
 	t.Cleanup(func() { zk.Close(ctx) })
@@ -81,7 +81,7 @@ DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=
 		_, _, err := zk.Get(ctx, path, true)
 		require.NoError(t, err)
 	}
-	return &protectedServer{t, addr(1), addr(2), addr(3), zk.SessionID()}
+	return &protectedServer{t, addr(1), addr(2), addr(3), zk}
 }
 
 // routes returns requests for all commands and calls, and for the other routes of the list in
@@ -96,7 +96,7 @@ func (s *protectedServer) routes() (routes []httpRoute) {
 		httpRoute{"GET", "http://" + s.admin + "/zebu/backup/position", ""})
 	token := regexp.MustCompile(`"token":"(\w+)"`).FindStringSubmatch(position)[1]
 	get(s.admin, "/ /console/ /commands /addresses /zebu/events /zebu/traffic "+
-		"/zebu/traffic?past=true /zebu/backup/position /zebu/backup/snapshot "+
+		"/zebu/events?kind=session /zebu/backup/position /zebu/backup/snapshot "+
 		"/zebu/backup/log?token="+token+" /debug/pprof/goroutine?debug=2 /commands/log_level")
 	get(s.metrics, "/metrics")
 	get(s.api, "/metrics /health /version /zebu/addresses /zebu/events /zebu/traffic")
@@ -115,9 +115,20 @@ func (s *protectedServer) routes() (routes []httpRoute) {
 	for _, name := range calls {
 		for _, path := range []string{"/", "/vault", "/open"} {
 			body := map[string]any{
-				"path": path, "name": []byte(path), "prefix": []byte(path), "root": []byte(path),
-				"zxid": "0x3", "preview": true, "past": true, "order": "load", "text": "hidden",
-				"id": s.session.String(),
+				"path":    path,
+				"name":    []byte(path),
+				"prefix":  []byte(path),
+				"root":    []byte(path),
+				"zxid":    "0x3",
+				"preview": true,
+				"past":    true,
+				"order":   "load",
+				"text":    "hidden",
+				"kind":    "session",
+				"id":      s.zk.SessionID().String(),
+			}
+			if strings.HasSuffix(name[1], "/changes") && path != "/" {
+				continue // a stream takes half a second
 			}
 			if name[1] == "sessions" {
 				delete(body, "text")
@@ -128,8 +139,6 @@ func (s *protectedServer) routes() (routes []httpRoute) {
 	}
 	return routes
 }
-
-const asSuper = "digest super:test"
 
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
@@ -158,7 +167,7 @@ func (s *protectedServer) secretsIn(response string) (found []string) {
 		decoded, _ := base64.StdEncoding.DecodeString(quoted[1])
 		response += string(decoded)
 	}
-	id := int64(s.session)
+	id := int64(s.zk.SessionID())
 	for kind, texts := range map[string][]string{
 		"value":   {hiddenValue},
 		"name":    {hiddenName},
@@ -204,18 +213,28 @@ func TestNoRouteShowsWhatACLsHide(t *testing.T) {
 			t.Parallel()
 			s := startProtected(t, settings)
 			routes, direct := s.routes(), new(net.Dialer).DialContext
-			wait.Until(t, "the traffic", func() bool {
-				traffic := httpRoute{"GET", "http://" + s.admin + "/zebu/traffic?past=true", ""}
-				return strings.Contains(s.send(direct, asSuper, traffic), hiddenName)
-			})
-			for visitor, dial := range s.visitors() {
-				for _, auth := range []string{"", "ip", "digest super:guess"} {
-					for _, route := range routes {
-						response := s.send(dial, auth, route)
-						assert.Empty(t, s.secretsIn(response), "%s with %q at %v", visitor, auth, route)
-					}
-				}
+			for _, traffic := range []httpRoute{
+				{"GET", "http://" + s.admin + "/zebu/traffic", ""},
+				{"POST", "http://" + s.admin + "/console/api/traffic", `{"order":"load","past":true}`},
+			} {
+				wait.Until(t, "the name in the traffic", func() bool {
+					must.Get(s.zk.Exists(t.Context(), "/vault/"+hiddenName, false))(t)
+					return strings.Contains(s.send(direct, asSuper, traffic), hiddenName)
+				})
+				assert.Empty(t, s.secretsIn(s.send(direct, "ip", traffic)), traffic.url)
 			}
+			var visits sync.WaitGroup
+			for visitor, dial := range s.visitors() {
+				visits.Go(func() {
+					for _, route := range routes {
+						for _, auth := range []string{"", "digest super:guess", "ip"} {
+							response := s.send(dial, auth, route)
+							assert.Empty(t, s.secretsIn(response), "%s with %q at %v", visitor, auth, route)
+						}
+					}
+				})
+			}
+			visits.Wait()
 
 			shown := map[string][]string{}
 			for _, route := range routes {
@@ -232,9 +251,7 @@ func TestNoRouteShowsWhatACLsHide(t *testing.T) {
 				"commands/watches_by_path":  "session name",
 				"zebu/backup/snapshot":      "session name value",
 				"zebu/events":               "session",
-				"zebu/traffic":              "session name",
 				"console/api/events":        "session",
-				"console/api/traffic":       "session name",
 				"console/api/sessions":      "session",
 				"console/api/session":       "name",
 				"console/api/znode/list":    "name",

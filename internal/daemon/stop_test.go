@@ -45,7 +45,7 @@ func startEnsemble(t *testing.T) (all []*testMember) {
 		dir, p := t.TempDir(), base+5*i
 		own := fmt.Sprintf("dataDir=%s\nadmin.serverPort=%d\netcd.clientPort=%d\n", dir, p+3, p+4)
 		core, logs := observer.New(zap.InfoLevel)
-		cfg := zoocfg.LoadMember(t, dir, i+1, text+own)
+		cfg := zoocfg.LoadMember(t, dir, i+1, text+own+superDigest)
 		d, err := Open(Options{Config: cfg, Log: zap.New(core)})
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -117,7 +117,7 @@ func TestStopFailsNoEtcdWrite(t *testing.T) {
 func TestMoveLeaderRefusesMalformedID(t *testing.T) {
 	all := startEnsemble(t)
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+all[0].admin+"/commands/move_leader?to=x", nil)
-	req.Header.Set("Authorization", "ip")
+	req.Header.Set("Authorization", asSuper)
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
 	require.NoError(t, err, "to=x")

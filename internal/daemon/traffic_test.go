@@ -42,7 +42,9 @@ func TestTrafficOfAnotherMember(t *testing.T) {
 	call := func(name, body string) func() (string, error) {
 		return func() (string, error) {
 			url := fmt.Sprintf("http://127.0.0.1:%d/console/api/%s", base, name)
-			resp, err := http.Post(url, "application/json", strings.NewReader(body))
+			r, _ := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
+			r.Header.Set("Authorization", asSuper)
+			resp, err := http.DefaultClient.Do(r)
 			if err != nil {
 				return "", err
 			}

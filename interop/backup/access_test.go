@@ -32,7 +32,7 @@ func TestZnodePermissions(t *testing.T) {
 	acl := append(zk.DigestACL(zk.PermAll, "admin", "pw"), zk.WorldACL(zk.PermAll&^zk.PermAdmin)...)
 	require.NoError(t, errorOf(c.SetACL("/", acl, -1)))
 	c.MustCreate("/secret", "", 0)
-	p.wait(1, "all permissions on /")
+	p.wait(1, "needs an administrator")
 	assert.False(t, contains(dir+"/*/log", "secret"), "the backup has continued without permission")
 	zebu(t, 1, "access denied", "backup", n.admin, dir, "--auth", "digest:admin:wrong")
 	zebu(t, 0, "Saved", "backup", n.admin, dir, "--auth", "digest:admin:pw")

@@ -57,7 +57,8 @@ func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 func startNodes(t *testing.T, size int, lines []string) (nodes []*node) {
 	e := peertest.NewEmptyEnsemble(t,
 		"tickTime=200", "initLimit=50", "syncLimit=20", "maxSessionTimeout=120000", "preAllocSize=64",
-		"admin.enableServer=true", "admin.serverAddress=127.0.0.1", "etcd.clientPortAddress=127.0.0.1")
+		"admin.enableServer=true", "admin.serverAddress=127.0.0.1", "etcd.clientPortAddress=127.0.0.1",
+		"zebu.admin.anonymous=allow")
 	e.Properties = []string{peertest.SuperDigest}
 	e.Standalone, e.OmitClientAddrs = size == 1, true
 	for range size {

@@ -77,7 +77,7 @@ func (s *httpsServer) get(url, user string, code int) string {
 func TestOnlyHTTPS(t *testing.T) {
 	t.Parallel()
 	s := startHTTPS(t, "admin.forceHttps=true", "admin.portUnification=true", "admin.needClientAuth=true",
-		"X509AuthenticationProvider.superUser=CN=super")
+		"X509AuthenticationProvider.superUser=CN=super", "zebu.admin.superOnly=false")
 	for _, target := range []string{s.admin + "/commands/ruok", s.metrics + "/metrics"} {
 		s.get("http://"+target, "", 0)
 		s.get("https://"+target, "", 0)

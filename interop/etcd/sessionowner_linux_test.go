@@ -36,7 +36,9 @@ func TestOwnerOfSessionOnAnotherMember(t *testing.T) {
 	for route, want := range map[string]string{"sessions": `"server":"1"`, "session": owner} {
 		wait.Until(t, "the owner in the console's "+route, func() bool {
 			query := strings.NewReader(fmt.Sprintf(`{"id":"%#x"}`, holder.SessionID()))
-			resp, err := http.Post(console+"api/"+route, "application/json", query)
+			r := must.Get(http.NewRequest(http.MethodPost, console+"api/"+route, query))(t)
+			r.Header.Set("Authorization", "digest super:test")
+			resp, err := http.DefaultClient.Do(r)
 			require.NoError(t, err)
 			defer resp.Body.Close()
 			return strings.Contains(string(must.Get(io.ReadAll(resp.Body))(t)), want)

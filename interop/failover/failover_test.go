@@ -205,7 +205,7 @@ func (c *clients) suspend(m *peertest.Member) (repair func()) {
 // moveLeader keeps the workers of all members.
 func (c *clients) moveLeader() {
 	c.t.Helper()
-	args := append([]string{"move-leader"}, c.admins...)
+	args := append([]string{"move-leader", "--auth", "digest:super:test"}, c.admins...)
 	out, err := exec.Command(peertest.Zebu(c.t).Binary, args...).CombinedOutput()
 	c.t.Logf("%s %s", time.Now().UTC().Format(peertest.LogTimeFormat), out)
 	require.NoError(c.t, err)

@@ -174,7 +174,7 @@ func (f *Facts) howToAdminister() string {
 	case f.AuthLevel > Anonymous:
 		text += ". The ACL of / counts only with " + conf.SuperOnlyKey + "=false"
 	}
-	return text + ". On the server's Linux host, zebu's commands need no password under sudo"
+	return text + ". On the server's Linux host, use sudo, the client port's address and no --auth"
 }
 
 // checkHost refuses a web page whose name has been pointed at this machine (DNS rebinding). Such a
@@ -194,8 +194,8 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 	if !isConsole || !f.LacksScheme || byCertificate || f.Policy == conf.AnonymousAllow {
 		return nil
 	}
-	return refuse("enforce.auth.schemes does not contain this scheme. Use one that it " +
-		"contains, or a client such as zebu cli")
+	return refuse("clients must authenticate with one of enforce.auth.schemes. Sign in with such " +
+		"a scheme, or use a client such as zebu cli")
 }
 
 // ErrNeedsRoot is the refusal of a visitor who lacks only etcd's role root.

@@ -73,9 +73,15 @@ var changes = map[string]func(*Facts){
 
 // needNames has the needs that [Decide] can refuse.
 var needNames = map[Need]string{
-	Reports: "reports", Diagnostics: "diagnostics", Administration: "administration",
-	Orders: "orders", Backup: "backup", Znodes: "znodes", Keys: "keys", KeysOfUser: "user",
-	AllKeys: "allkeys",
+	Reports:        "reports",
+	Diagnostics:    "diagnostics",
+	Administration: "administration",
+	Orders:         "orders",
+	Backup:         "backup",
+	Znodes:         "znodes",
+	Keys:           "keys",
+	KeysOfUser:     "user",
+	AllKeys:        "allkeys",
 }
 
 func TestDecide(t *testing.T) {

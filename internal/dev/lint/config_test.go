@@ -16,6 +16,7 @@ import (
 // readIndirectly are the fields that have an effect although no other package selects them.
 var readIndirectly = []string{
 	"DiscoveryPlace.Layout", // the struct is converted to a discovery.Place
+	"Auth.DigestAlg",        // by Auth.DigestID
 
 	// TLS.Options passes these on.
 	"TLS.CRL", "TLS.CipherSuites", "TLS.KeyStore", "TLS.OCSP", "TLS.Protocols",

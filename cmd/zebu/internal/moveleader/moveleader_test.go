@@ -26,7 +26,8 @@ func TestIDMayBeDecimalOrHexadecimal(t *testing.T) {
 }
 
 func TestMoveLeader(t *testing.T) {
-	e := zebutest.StartEnsemble(t, 3, "admin.enableServer=true", "admin.serverPort=0")
+	e := zebutest.StartEnsemble(t, 3, "admin.enableServer=true", "admin.serverPort=0",
+		"DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=")
 	var adminServers []string
 	wait.Until(t, "the addresses of all AdminServers", func() bool {
 		o := connect.Options{Servers: []string{e.ConnectString()}, Timeout: wait.Limit}
@@ -50,17 +51,17 @@ func TestMoveLeader(t *testing.T) {
 
 	_, err := move("sasl:joe")
 	assert.ErrorContains(t, err, "expected digest")
-	out, err := move("ip")
+	out, err := move("digest:super:test")
 	require.NoError(t, err)
 	assert.Regexp(t, "^Moved the leader", out)
 
 	successor := e.Leader().ID()%3 + 1
 	for _, want := range []string{fmt.Sprintf("to server %d.", successor), "already"} {
-		out, err := move("ip", int64(successor))
+		out, err := move("digest:super:test", int64(successor))
 		require.NoError(t, err)
 		assert.Contains(t, out, want)
 		assert.Equal(t, successor, e.Leader().ID(), "the leader")
 	}
-	_, err = move("ip", 9)
+	_, err = move("digest:super:test", 9)
 	assert.ErrorContains(t, err, "not a voter")
 }

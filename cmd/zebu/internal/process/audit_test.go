@@ -30,7 +30,7 @@ func TestAuditCoversEveryPort(t *testing.T) {
 	cfg, err := conf.Load(conf.Options{File: zoocfg.WriteSettings(t, fmt.Sprintf(`audit.enable=true
 		clientPort=%d clientPortAddress=127.0.0.1 admin.serverPort=%d admin.serverAddress=127.0.0.1
 		etcd.clientPort=%d preAllocSize=64 forceSync=no zebu.pprof=true
-		admin.rateLimiterIntervalInMS=0`, base, base+1, base+2))})
+		admin.rateLimiterIntervalInMS=0 zebu.admin.anonymous=allow`, base, base+1, base+2))})
 	require.NoError(t, err)
 	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
