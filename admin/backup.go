@@ -140,7 +140,7 @@ func (b *backups) checkAccess(r *http.Request, v *guard.Visit) error {
 	switch {
 	case refused:
 		return fmt.Errorf("%w: %w", backup.ErrDenied, err)
-	case err == nil && b.NoSnapshot:
+	case b.NoSnapshot:
 		b.Guard.Record(v, audit.Failure)
 		return fmt.Errorf("%w: admin.snapshot.enabled is false", backup.ErrDenied)
 	}

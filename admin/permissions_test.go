@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -54,18 +55,16 @@ func TestFourPermissionsAreNotEnough(t *testing.T) {
 	for _, missing := range append(eachPermission, 0) {
 		granted := proto.PermAll &^ missing
 		g.setACL("/", proto.ACL{Perms: granted, ID: ownerAll.ID}, grant(granted, "x509", subject))
-		want, wantErr := guard.NoPermission, error(proto.ErrNoAuth)
+		want := guard.NoPermission
 		if missing == 0 {
-			want, wantErr = guard.NamedSecret, nil
+			want = guard.NamedSecret
 		}
 		what := []any{"permissions %05b", granted}
 		assert.Equal(t, want, g.inspect(guard.Administration, "digest", "test:test").AuthLevel, what...)
 		assert.Equal(t, want, authLevelAt(report, &guard.Visit{Scheme: "digest", Data: "test:test"}), what...)
 		assert.Equal(t, want, authLevelAt(report, withCert), what...)
-		//nolint:staticcheck // programs may still call it
-		_, err := g.server.Authorize("digest", []byte("test:test"), netip.Addr{}, "")
-		assert.Equal(t, wantErr, err, what...)
 	}
+	assert.Equal(t, guard.BadCredentials, authLevelAt(report, &guard.Visit{Scheme: "unknown", Data: "x"}))
 }
 
 // A password that gives one permission more than anyone has is a credential.
@@ -84,6 +83,47 @@ func TestPermissionsOnTheConfiguration(t *testing.T) {
 	for _, missing := range eachPermission {
 		g.setACL("/zookeeper/config", grant(proto.PermAll&^missing, "world", "anyone"))
 		assert.Equal(t, missing != proto.PermRead, g.server.RosterIsPublic(), "without %05b", missing)
+	}
+}
+
+func TestRosterIsNotPublicIfClientsMustAuthenticate(t *testing.T) {
+	g := startGuarded(t, func(c *conf.Config) { c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"} })
+	assert.False(t, g.server.RosterIsPublic())
+}
+
+func TestWebPagesCannotTakeBackups(t *testing.T) {
+	g := startGuarded(t, nil)
+	r, w := httptest.NewRequest(http.MethodGet, backup.Path+"snapshot", nil), httptest.NewRecorder()
+	r.Header.Set("Authorization", asSuper)
+	r.Header.Set("Origin", "http://page.example")
+	g.handler.ServeHTTP(w, r)
+	assert.Equal(t, http.StatusForbidden, w.Code)
+}
+
+// The AdminServer has another trust store than the client ports, whose ACLs name subjects.
+func TestSubjectCountsOnlyForAnAdministrator(t *testing.T) {
+	cert := certstest.Client(t, certstest.Authority(t, "others"), "app")
+	for _, tt := range []struct {
+		adjust          func(*conf.Config)
+		isInRootACL, ok bool
+	}{
+		{func(*conf.Config) {}, true, false},
+		{withRootACL, false, false},
+		{withRootACL, true, true},
+		{func(c *conf.Config) { c.Auth.X509SuperUser = "CN=app" }, false, true},
+	} {
+		g := startGuarded(t, func(c *conf.Config) {
+			c.Auth.Schemes = append(c.Auth.Schemes, "x509")
+			withAuto(c)
+			tt.adjust(c)
+		})
+		subject := grant(proto.PermAll, "x509", "CN=app")
+		g.setACL("/a", subject)
+		if tt.isInRootACL {
+			g.setACL("/", anyoneAll, subject)
+		}
+		w := g.ask(visitor{auth: "x509", cert: cert}, "POST /console/api/znode/get", []byte(`{"Path":"/a"}`))
+		assert.Equal(t, tt.ok, w.Code == http.StatusOK, "%+v: %s", tt, w.Body)
 	}
 }
 
@@ -140,13 +180,6 @@ func TestPositionNeedsThePermissionOfABackup(t *testing.T) {
 	refused := &backup.Request{Authorize: func() error { return backup.ErrDenied }}
 	err := g.server.SendPosition(t.Context(), refused, backup.NewWriter(io.Discard))
 	assert.ErrorIs(t, err, backup.ErrDenied)
-}
-
-func TestAuthorizeAppliesEnforceAuth(t *testing.T) {
-	g := startGuarded(t, func(c *conf.Config) { c.Auth.Enforce, c.Auth.EnforceSchemes = true, []string{"sasl"} })
-	//nolint:staticcheck // programs may still call it
-	_, err := g.server.Authorize("digest", []byte("test:test"), netip.Addr{}, "")
-	assert.ErrorIs(t, err, proto.ErrSessionClosedRequireSASL)
 }
 
 // Metrics need no credentials, and some have the names of top-level znodes.

@@ -22,31 +22,6 @@ type consoleAPI struct {
 	loop     *loopHandle
 }
 
-// Authorize returns the identities that authentication data proves. subject is that of a verified
-// client certificate, or "". The error is ErrAuthFailed if the data is not valid,
-// ErrSessionClosedRequireSASL if enforce.auth requires another scheme, and ErrNoAuth if a
-// permission on the root node is missing.
-//
-// Deprecated: it does not compare the visitor with the client ports. Use [Server.NewGuard].
-func (a *consoleAPI) Authorize(
-	scheme string, auth []byte, remote netip.Addr, subject string,
-) ([]proto.ID, error) {
-	ids, valid := a.security.Authenticate(scheme, auth, remote)
-	if scheme == "x509" && subject != "" {
-		ids, valid = a.security.CertificateIDs(subject), true
-	}
-	if !valid {
-		return nil, proto.ErrAuthFailed
-	}
-	if a.security.LacksScheme(ids) {
-		return nil, proto.ErrSessionClosedRequireSASL
-	}
-	if !a.permitsOnRoot(ids, proto.PermAll) {
-		return nil, proto.ErrNoAuth
-	}
-	return ids, nil
-}
-
 // Traffic returns the sample of the server's traffic. The etcd API adds its calls to it.
 func (a *consoleAPI) Traffic() *traffic.Recorder { return a.clients.Traffic() }
 

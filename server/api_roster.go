@@ -3,6 +3,7 @@ package server
 import (
 	"zebu/internal/client/roster"
 	"zebu/proto"
+	"zebu/server/internal/state"
 )
 
 // AnnouncePorts sets the ports that this server names to the other members and to commands.
@@ -24,11 +25,18 @@ func (s *Server) Roster() *roster.Roster {
 
 // RosterIsPublic reports whether a client without credentials could read the members.
 func (s *Server) RosterIsPublic() bool {
-	if s.env.Config.Auth.Enforce || s.statusAPI.Server().Stalled {
+	return !s.env.Config.Auth.Enforce && isPublic(s.state, "/zookeeper/config")
+}
+
+// isPublic reports whether no ACL keeps a client from reading a znode. It does not wait for a server
+// that hangs.
+func isPublic(st *state.State, path string) bool {
+	r := st.RLockUnlessStalled()
+	if r == nil {
 		return false
 	}
-	tree := s.state.RLock().Tree()
-	defer s.state.RUnlock()
-	node := tree.Lookup("/zookeeper/config")
+	defer st.RUnlock()
+	tree := r.Tree()
+	node := tree.Lookup(path)
 	return node == nil || tree.Permits(tree.ACL(node), proto.PermRead, nil)
 }

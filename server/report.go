@@ -8,7 +8,6 @@ import (
 	"zebu/internal/access/jaas"
 	"zebu/internal/data/datadir"
 	"zebu/internal/sys/metrics"
-	"zebu/proto"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
 	"zebu/status"
@@ -71,17 +70,6 @@ func registerQuotas(met *metrics.Server, st *state.State) {
 			sumQuotas(st, g.of, yield)
 		})
 	}
-}
-
-// rootIsPublic reports whether any client may list /. Metrics need no credentials.
-func rootIsPublic(st *state.State) bool {
-	r := st.RLockUnlessStalled()
-	if r == nil {
-		return false
-	}
-	defer st.RUnlock()
-	tree := r.Tree()
-	return tree.Permits(tree.ACL(tree.Lookup("/")), proto.PermRead, nil)
 }
 
 func sumQuotas(st *state.State, of func(*znode.Quota) int64, yield func(string, int64)) {

@@ -73,22 +73,21 @@ func (c *console) authorize(r *request, a access) error {
 }
 
 // authorizeHistory checks that the user may see old values. The ACLs of old znodes are not applied,
-// so their history is only for those who may take a backup.
+// so their history is only for administrators.
 func (c *console) authorizeHistory(r *request, a access) error {
 	v := guard.NewVisit(r.Request, audit.Console)
 	v.Event.Target = r.URL.Path
 	_ = v.ReadEtcdUser(r.Request) // an invalid header names no user
-	need := guard.Backup
+	need := guard.Administration
 	if a == readKeys || a == writeKeys {
 		need = guard.AllKeys
 	}
 	err := c.Guard.Admit(r.ctx, need, v)
 	refusal, isRefused := errors.AsType[*guard.Refusal](err)
-	isEtcdUser := need == guard.AllKeys && r.Header.Get(tokenHeader) != ""
 	switch {
 	case err == nil:
 		c.Guard.Record(v, audit.Success)
-	case refusal == guard.ErrNeedsRoot, isRefused && isEtcdUser:
+	case isRefused && need == guard.AllKeys:
 		return &failure{http.StatusForbidden,
 			hasOldValues + "sign in as an etcd user with the role root.", "etcd"}
 	case isRefused:
@@ -101,12 +100,17 @@ const hasOldValues = "History includes old and deleted values: "
 
 // authorizePublic checks a call that needs no credentials. It sets r.ids if there are valid ones.
 func (c *console) authorizePublic(r *request) error {
-	v := guard.NewVisit(r.Request, "")
-	if need, err := c.needOf(r, readZnodes); err == nil && c.Guard.Admit(r.ctx, need, v) == nil {
+	c.identify(r)
+	return c.Guard.Admit(r.ctx, guard.Reports, guard.NewVisit(r.Request, ""))
+}
+
+// identify sets r.ids if the user may read znodes.
+func (c *console) identify(r *request) {
+	if need, err := c.needOf(r, readZnodes); err == nil {
+		v := guard.NewVisit(r.Request, "")
+		_ = c.Guard.Admit(r.ctx, need, v) // a refusal leaves no identities
 		r.ids = v.IDs
-		return nil
 	}
-	return c.Guard.Admit(r.ctx, guard.Reports, v)
 }
 
 // authorizeSessions checks a call for what the commands connections, dump and watches show.
@@ -114,7 +118,8 @@ func (c *console) authorizeSessions(r *request) error {
 	if err := c.admitToSessions(r); err != nil {
 		return c.explainRefusal(r, err)
 	}
-	return c.authorizePublic(r)
+	c.identify(r)
+	return nil
 }
 
 func (c *console) admitToSessions(r *request) error {

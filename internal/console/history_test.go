@@ -110,7 +110,7 @@ func TestHistoryOfKeysNeedsRoot(t *testing.T) {
 		return headers{"Authorization": "ip", tokenHeader: token, guard.EtcdUserHeader: inBase64}
 	}
 	reader, root := as("reader", "cmVhZGVyOnB3"), as("root", "cm9vdDpwdw==")
-	for _, name := range []string{"etcd/history", "etcd/restore", "znode/history", "znode/restore"} {
+	for _, name := range []string{"etcd/history", "etcd/restore"} {
 		f.want(reader, name, nil, 403, "role root", `"signIn":"etcd"`)
 	}
 	h := result[historyAnswer](f, root, "etcd/history", named(""))

@@ -198,13 +198,10 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 		"a scheme, or use a client such as zebu cli")
 }
 
-// ErrNeedsRoot is the refusal of a visitor who lacks only etcd's role root.
-var ErrNeedsRoot = refuse("this needs the name and password of an etcd user with the role root " +
-	"(--etcd-user)")
-
 func (f *Facts) checkRoot() *Refusal {
 	if f.EtcdUsers && !f.EtcdRoot {
-		return ErrNeedsRoot
+		return refuse("this needs the name and password of an etcd user with the role root " +
+			"(--etcd-user)")
 	}
 	return nil
 }
@@ -222,12 +219,11 @@ func (f *Facts) clientPortProblem() string {
 	if !certificate {
 		ports = slices.DeleteFunc(ports, func(p Port) bool { return p.NeedsCertificate })
 	}
-	byCertificate := f.CertificateIsScheme && certificate &&
-		slices.ContainsFunc(ports, func(p Port) bool { return p.TLS })
+	hasTLS := slices.ContainsFunc(ports, func(p Port) bool { return p.TLS })
 	switch {
 	case len(ports) == 0:
 		return "clients of this server need a certificate"
-	case f.LacksScheme && !byCertificate, f.OnlyEtcd && f.EtcdUsers && !f.EtcdRoot:
+	case f.LacksScheme && !hasTLS, f.OnlyEtcd && f.EtcdUsers: // see also checkConsoleScheme
 		return "clients of this server must authenticate"
 	}
 	return ""

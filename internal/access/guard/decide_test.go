@@ -35,40 +35,41 @@ func defaultServer() Facts {
 
 // changes are the differences from defaultServer that the table combines.
 var changes = map[string]func(*Facts){
-	"allow":           func(f *Facts) { f.Policy, f.SuperOnly = conf.AnonymousAllow, false },
-	"auto":            func(f *Facts) { f.Policy = conf.AnonymousAuto },
-	"by-acl":          func(f *Facts) { f.SuperOnly = false },
-	"socket":          func(f *Facts) { f.AtSocket = true },
-	"has-viewers":     func(f *Facts) { f.HasViewers = true },
-	"no-credentials":  func(f *Facts) { f.AuthLevel = NoCredentials },
-	"no-permission":   func(f *Facts) { f.AuthLevel = NoPermission },
-	"named-ip":        func(f *Facts) { f.AuthLevel = NamedAddress },
-	"named":           func(f *Facts) { f.AuthLevel = NamedSecret },
-	"super":           func(f *Facts) { f.AuthLevel = Super },
-	"viewer":          func(f *Facts) { f.IsViewer = true },
-	"foreign-host":    func(f *Facts) { f.Host = "page.example:8080" },
-	"any-name":        func(f *Facts) { f.Names = []string{"*"} },
-	"at-localhost":    func(f *Facts) { f.Local = ip("::1") },
-	"at-127.0.0.2":    func(f *Facts) { f.Local = ip("127.0.0.2") },
-	"no-etcd":         func(f *Facts) { f.HasEtcd, f.EtcdPorts = false, nil },
-	"https":           func(f *Facts) { f.HTTPS = true },
-	"tls-only":        func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, true}} },
-	"tls-without-ca":  func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, false}} },
-	"probe-port":      func(f *Facts) { f.ClientPorts = append(f.ClientPorts, Port{Addr: localhost}) },
-	"loopback-only":   func(f *Facts) { f.ClientPorts = []Port{{Addr: localhost}} },
-	"other-loopback":  func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("127.0.0.2")}} },
-	"other-interface": func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("192.0.2.7")}} },
-	"certificate":     func(f *Facts) { f.ClientCertificate = true },
-	"enforce":         func(f *Facts) { f.LacksScheme = true },
-	"enforce-x509":    func(f *Facts) { f.LacksScheme, f.CertificateIsScheme = true, true },
-	"zebu-etcd":       func(f *Facts) { f.OnlyEtcd, f.ClientPorts = true, nil },
-	"etcd-loopback":   func(f *Facts) { f.EtcdPorts = []Port{{Addr: localhost}} },
-	"etcd-socket":     func(f *Facts) { f.EtcdPorts = []Port{{}} },
-	"etcd-tls":        func(f *Facts) { f.EtcdPorts = []Port{{everywhere, true, false}} },
-	"etcd-mtls":       func(f *Facts) { f.EtcdPorts = []Port{{everywhere, true, true}} },
-	"etcd-cert":       func(f *Facts) { f.EtcdCertificate, f.HTTPS = true, true },
-	"etcd-users":      func(f *Facts) { f.EtcdUsers = true },
-	"etcd-root":       func(f *Facts) { f.EtcdUsers, f.EtcdRoot = true, true },
+	"allow":              func(f *Facts) { f.Policy, f.SuperOnly = conf.AnonymousAllow, false },
+	"auto":               func(f *Facts) { f.Policy = conf.AnonymousAuto },
+	"by-acl":             func(f *Facts) { f.SuperOnly = false },
+	"socket":             func(f *Facts) { f.AtSocket = true },
+	"has-viewers":        func(f *Facts) { f.HasViewers = true },
+	"no-credentials":     func(f *Facts) { f.AuthLevel = NoCredentials },
+	"no-permission":      func(f *Facts) { f.AuthLevel = NoPermission },
+	"named-ip":           func(f *Facts) { f.AuthLevel = NamedAddress },
+	"named":              func(f *Facts) { f.AuthLevel = NamedSecret },
+	"super":              func(f *Facts) { f.AuthLevel = Super },
+	"viewer":             func(f *Facts) { f.IsViewer = true },
+	"foreign-host":       func(f *Facts) { f.Host = "page.example:8080" },
+	"any-name":           func(f *Facts) { f.Names = []string{"*"} },
+	"at-localhost":       func(f *Facts) { f.Local = ip("::1") },
+	"at-127.0.0.2":       func(f *Facts) { f.Local = ip("127.0.0.2") },
+	"no-etcd":            func(f *Facts) { f.HasEtcd, f.EtcdPorts = false, nil },
+	"at-other-interface": func(f *Facts) { f.Local = ip("192.0.2.7") },
+	"https":              func(f *Facts) { f.HTTPS = true },
+	"tls-only":           func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, true}} },
+	"tls-without-ca":     func(f *Facts) { f.ClientPorts = []Port{{everywhere, true, false}} },
+	"probe-port":         func(f *Facts) { f.ClientPorts = append(f.ClientPorts, Port{Addr: localhost}) },
+	"loopback-only":      func(f *Facts) { f.ClientPorts = []Port{{Addr: localhost}} },
+	"other-loopback":     func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("127.0.0.2")}} },
+	"other-interface":    func(f *Facts) { f.ClientPorts = []Port{{Addr: ip("192.0.2.7")}} },
+	"certificate":        func(f *Facts) { f.ClientCertificate = true },
+	"enforce":            func(f *Facts) { f.LacksScheme = true },
+	"enforce-x509":       func(f *Facts) { f.LacksScheme, f.CertificateIsScheme = true, true },
+	"zebu-etcd":          func(f *Facts) { f.OnlyEtcd, f.ClientPorts = true, nil },
+	"etcd-loopback":      func(f *Facts) { f.EtcdPorts = []Port{{Addr: localhost}} },
+	"etcd-socket":        func(f *Facts) { f.EtcdPorts = []Port{{}} },
+	"etcd-tls":           func(f *Facts) { f.EtcdPorts = []Port{{everywhere, true, false}} },
+	"etcd-mtls":          func(f *Facts) { f.EtcdPorts = []Port{{everywhere, true, true}} },
+	"etcd-cert":          func(f *Facts) { f.EtcdCertificate, f.HTTPS = true, true },
+	"etcd-users":         func(f *Facts) { f.EtcdUsers = true },
+	"etcd-root":          func(f *Facts) { f.EtcdUsers, f.EtcdRoot = true, true },
 }
 
 // needNames has the needs that [Decide] can refuse.
@@ -143,6 +144,7 @@ func TestDecide(t *testing.T) {
 		{"auto other-loopback at-localhost", ofAdmins + "znodes", ""},
 		{"auto other-interface", ofAdmins + "znodes", ""},
 		{"auto other-interface at-localhost", ofAdmins, ""},
+		{"auto other-interface at-other-interface", ofAdmins, ""},
 		{"loopback-only super", "", ""},
 
 		{"etcd-loopback auto", ofAdmins + ofEtcdAPI, ""},
@@ -207,6 +209,17 @@ func TestRefusalOfAZnodeNamesItsCause(t *testing.T) {
 	} {
 		f := serverWith(names)
 		assert.ErrorContains(t, Decide(Znodes, &f), want, "%q", names)
+	}
+}
+
+func TestRefusalNamesEtcdsRootOnlyIfItQualifies(t *testing.T) {
+	for names, want := range map[string]bool{
+		"etcd-users":           false,
+		"zebu-etcd":            false,
+		"zebu-etcd etcd-users": true,
+	} {
+		f := serverWith(names)
+		assert.Equal(t, want, strings.Contains(Decide(Orders, &f).Text, "role root"), names)
 	}
 }
 

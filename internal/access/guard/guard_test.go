@@ -75,14 +75,27 @@ func TestFailedInspectionRefusesEverything(t *testing.T) {
 	failure := errors.New("not in sync")
 	g := Guard{}
 	g.Inspect = func(_ context.Context, _ Need, _ *Visit, f *Facts) error {
-		*f = serverWith("super")
+		*f = serverWith("super etcd-users")
 		return failure
 	}
 	for need := Reports; need <= Clients; need++ {
 		assert.ErrorIs(t, g.Admit(t.Context(), need, &Visit{}), failure, "need %d", need)
 	}
 	assert.Empty(t, shown(g.View(t.Context(), &Visit{EtcdUser: "root"})))
-	assert.Empty(t, shown(g.ViewAtEtcdPort(t.Context(), &Visit{})))
+	assert.ErrorIs(t, g.ViewAtEtcdPort(t.Context(), &Visit{}).Keys, failure)
+
+	// Probes and root must get their answers from such a server too.
+	assert.NoError(t, g.Admit(t.Context(), Nothing, &Visit{}))
+	assert.Zero(t, g.View(t.Context(), &Visit{socketUser: "unix:root"}))
+}
+
+// Tools such as 'go tool pprof' cannot send the header Authorization.
+func TestAddressIsTheDefaultIdentityForDiagnostics(t *testing.T) {
+	for need, want := range map[Need]string{Diagnostics: "ip", Administration: ""} {
+		v := &Visit{}
+		assert.Error(t, guardWith("").Admit(t.Context(), need, v))
+		assert.Equal(t, want, v.Scheme)
+	}
 }
 
 // Through the AdminServer, a visitor would otherwise get data without the certificate or the

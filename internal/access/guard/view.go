@@ -44,12 +44,12 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 	if r := Decide(AllKeys, f); r != nil {
 		view.Keys = r
 	}
-	isUnknownPassword := v.Scheme == "digest" && f.AuthLevel <= Anonymous
+	isUnknownPassword := f.HasViewers && v.Scheme == "digest" && view.Znodes != nil
 	switch {
 	case f.checkHost() != nil: // another web site must not learn whether a password is right
 	case f.IsViewer:
 		view.Znodes, view.Keys = nil, nil
-	case f.HasViewers && isUnknownPassword && view.Znodes != nil:
+	case isUnknownPassword:
 		view.Znodes = errNoViewer
 		if view.Keys != nil && v.EtcdUser == "" {
 			view.Keys = errNoViewer

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -79,5 +80,24 @@ func TestViewAtEtcdPortNeedsRoot(t *testing.T) {
 	for facts, seesKeys := range map[string]bool{"": true, "etcd-users": false, "etcd-root": true} {
 		view := guardWith(facts).ViewAtEtcdPort(t.Context(), &Visit{})
 		assert.Equal(t, seesKeys, view.Keys == nil, "%q", facts)
+	}
+}
+
+// A viewer who mistypes the password must not be told to become an administrator.
+func TestWrongPasswordOfAViewerIsNamed(t *testing.T) {
+	for _, tt := range []struct {
+		facts, scheme, etcdUser string
+		znodes, keys            bool
+	}{
+		{"has-viewers", "digest", "", true, true},
+		{"has-viewers", "digest", "app", true, false},
+		{"has-viewers auto", "digest", "", true, false},
+		{"has-viewers super", "digest", "", false, false},
+		{"has-viewers", "ip", "", false, false},
+		{"", "digest", "", false, false},
+	} {
+		view := guardWith(tt.facts).View(t.Context(), &Visit{Scheme: tt.scheme, EtcdUser: tt.etcdUser})
+		assert.Equal(t, tt.znodes, errors.Is(view.Znodes, errNoViewer), "%+v", tt)
+		assert.Equal(t, tt.keys, errors.Is(view.Keys, errNoViewer), "%+v", tt)
 	}
 }

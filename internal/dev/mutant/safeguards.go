@@ -16,7 +16,7 @@ var (
 	fsyncName = regexp.MustCompile(`^([sS]ync([A-Z].*)?|Fsync|Fdatasync)$`)
 	checkName = regexp.MustCompile(`^([pP]ermits?([A-Z].*)?|.*Permitted|[aA]uthorize([A-Z].*)?|` +
 		`[mM]ay(Read|WriteConfig|Call|MoveLeader)|(Subject)?Allowed|` +
-		`HasRole|RosterIsPublic|rootIsPublic)$`)
+		`HasRole|RosterIsPublic)$`)
 	// refusalName matches the checks that refuse if they are true.
 	refusalName = regexp.MustCompile(`^(isFromOtherSite|LacksScheme)$`)
 	// accessSetting matches the conditions that decide about access wherever they are.
@@ -31,6 +31,7 @@ var (
 		"zebu/gateway":                 regexp.MustCompile(`^checkCallOrigin$`),
 		"zebu/internal/etcd/peerport":  regexp.MustCompile(`^checkPeer$`),
 		"zebu/server/internal/clients": regexp.MustCompile(`^allowedWithoutAuth$`),
+		"zebu/server/internal/visitor": regexp.MustCompile(`^(is[A-Z].*|etcdAccepts|.*Matches)$`),
 		"zebu/status":                  regexp.MustCompile(`^Allows$`),
 		"zebu/znode":                   regexp.MustCompile(`^checkOrders$`),
 	}

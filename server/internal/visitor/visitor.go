@@ -88,7 +88,7 @@ func (in *Inspector) inspect(
 // isViewer reports whether zebu.admin.viewers has the visitor's password or certificate.
 func (in *Inspector) isViewer(v *guard.Visit) bool {
 	var ids []proto.ID
-	if v.Scheme == "digest" && !v.Malformed {
+	if v.Scheme == "digest" {
 		ids, _ = in.Security.Authenticate(v.Scheme, []byte(v.Data), v.Remote)
 	}
 	if subject, ok := v.Subject(); ok {
@@ -128,8 +128,7 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 	plain, secure := in.Clients.Addrs()
 	add(plain, false)
 	add(secure, true)
-	f.OnlyEtcd = in.Config.Etcd.Member && len(f.ClientPorts) == 0 &&
-		!slices.ContainsFunc(in.Members.Roster().Members, hasClientPort)
+	f.OnlyEtcd = in.isOnlyEtcd(f.ClientPorts)
 	// The AdminServer has another trust store than the client ports.
 	source := in.Security.Certificates()
 	f.ClientCertificate = source != nil && v.TLS != nil &&
@@ -137,7 +136,12 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 	f.CertificateIsScheme = slices.Contains(in.Config.Auth.EnforceSchemes, "x509")
 }
 
-func hasClientPort(m roster.Member) bool { return m.Client != "" || m.SecureClient != "" }
+// isOnlyEtcd reports whether no member serves ZooKeeper's clients. own are this server's ports.
+func (in *Inspector) isOnlyEtcd(own []guard.Port) bool {
+	hasClientPort := func(m roster.Member) bool { return m.Client != "" || m.SecureClient != "" }
+	return in.Config.Etcd.Member && len(own) == 0 &&
+		!slices.ContainsFunc(in.Members.Roster().Members, hasClientPort)
+}
 
 // super is the identity of the password superDigest, and of the certificate superUser.
 var super = proto.ID{Scheme: "super"}
@@ -276,7 +280,7 @@ func (in *Inspector) etcdAccepts(v *guard.Visit) bool {
 }
 
 func (in *Inspector) passwordMatches(v *guard.Visit, u *authpb.User) bool {
-	if len(u.Password) == 0 || (u.Options != nil && u.Options.NoPassword) {
+	if u.Options != nil && u.Options.NoPassword {
 		return false
 	}
 	digest := sha256.Sum256(fmt.Appendf(nil, "%x:%s", u.Password, v.EtcdPassword))

@@ -72,11 +72,13 @@ func TestAuditCoversEveryPort(t *testing.T) {
 	admin("GET /debug/pprof/heap", "")
 	admin("POST /console/api/znode/create", `{"Path":"/z"}`)
 	admin("POST /console/api/etcd/put", `{"Key":"Yw=="}`)
+	admin("POST /console/api/znode/history", `{"Name":"L3o="}`)
 	send(base+1, "GET /commands/snapshot", "", "Authorization", "SECRET SECRET")
 	send(base+1, "GET /zebu/backup/log", "", "Authorization", "digest SECRET SECRET")
 	send(base+1, "POST /console/api/znode/delete", "{}")
 	send(base+2, "POST /v3/kv/put", `{"key":"ag=="}`, "Grpc-Metadata-Zebu-Caller-Bin", "U0VDUkVU")
 	useEtcd(ctx, t, fmt.Sprint("127.0.0.1:", base+2))
+	send(base+1, "POST /console/api/etcd/list", "{}") // without a token
 	cancel()
 	running.Wait()
 	logger.Sync()
@@ -92,6 +94,8 @@ func TestAuditCoversEveryPort(t *testing.T) {
 		ann + "operation=profile target=/debug/pprof/heap result=success",
 		ann + "operation=create znode=/z znode_type=persistent result=success",
 		ann + "operation=etcdPut key=c result=success",
+		ann + "operation=console target=/api/znode/history result=success",
+		ip + "operation=console target=/api/etcd/list result=failure",
 		ip + "operation=snapshot result=failure",
 		ip + "operation=backup target=log result=failure",
 		ip + "operation=console target=/api/znode/delete result=failure",

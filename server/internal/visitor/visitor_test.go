@@ -1,0 +1,103 @@
+package visitor
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"go.etcd.io/etcd/api/v3/authpb"
+	"go.uber.org/zap"
+	"golang.org/x/crypto/bcrypt"
+
+	"zebu/conf"
+	"zebu/internal/access/guard"
+	"zebu/internal/client/roster"
+	"zebu/internal/dev/must"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/ca"
+	"zebu/internal/security/certs/certstest"
+)
+
+// oneMember is a roster of that member.
+type oneMember roster.Member
+
+func (m oneMember) Roster() *roster.Roster {
+	return &roster.Roster{Members: []roster.Member{roster.Member(m)}}
+}
+
+func (oneMember) RosterIsPublic() bool { return true }
+
+func visitWith(cert *ca.Pair) *guard.Visit {
+	return &guard.Visit{TLS: &tls.ConnectionState{PeerCertificates: cert.Chain()}}
+}
+
+// etcd's root is an administrator only if no client can have protected a znode.
+func TestOnlyEtcdMeansThatNoMemberHasAClientPort(t *testing.T) {
+	in := Inspector{Config: &conf.Config{}, Members: oneMember{}}
+	assert.False(t, in.isOnlyEtcd(nil), "with a zoo.cfg")
+	in.Config.Etcd.Member = true
+	assert.True(t, in.isOnlyEtcd(nil))
+	assert.False(t, in.isOnlyEtcd([]guard.Port{{}}))
+	for _, other := range []oneMember{
+		{Ports: roster.Ports{Client: "zk2:2181"}},
+		{Ports: roster.Ports{SecureClient: "zk2:2281"}},
+	} {
+		in.Members = other
+		assert.False(t, in.isOnlyEtcd(nil), "%+v", other)
+	}
+}
+
+func TestCertificateOfAMemberCountsOnlyIfTheQuorumPortAcceptsIt(t *testing.T) {
+	member := visitWith(certstest.Member(t, certstest.Authority(t, "ca"), "zk2", "0.0.0.0"))
+	in := Inspector{Config: &conf.Config{}, Members: oneMember{Host: "zk2"}}
+	assert.False(t, in.isMember(member), "without sslQuorum")
+	in.Config.SSLQuorum = true
+	assert.True(t, in.isMember(member))
+	assert.False(t, in.isMember(&guard.Visit{}))
+	assert.False(t, in.isMember(&guard.Visit{TLS: &tls.ConnectionState{}}))
+	for _, host := range []string{"zk3", "0.0.0.0"} {
+		other := Inspector{Config: in.Config, Members: oneMember{Host: host}}
+		assert.False(t, other.isMember(member), host)
+	}
+	in.Config.Quorum.SASLServerRequired = true
+	assert.False(t, in.isMember(member), "with SASL")
+}
+
+func TestCertificateCountsForKeysOnlyIfTheEtcdPortAcceptsIt(t *testing.T) {
+	in := Inspector{Config: &conf.Config{}, Certificates: new(certs.Links)}
+	visits := map[string]*guard.Visit{}
+	for _, link := range []string{"etcd API", "AdminServer"} {
+		authority := certstest.Authority(t, link)
+		store := certs.Store{Location: certstest.Dir(t, certstest.Server(t, authority, "zk1"), authority)}
+		o := certs.Options{Link: link, KeyStore: store, TrustStore: store, Role: certs.Server}
+		in.Certificates.Add(must.Get(certs.New(o, zap.NewNop()))(t))
+		visits[link] = visitWith(certstest.Client(t, authority, "app"))
+	}
+	client, c := visits["etcd API"], &in.Config.Etcd
+	assert.False(t, in.etcdAccepts(client), "if the port asks for no certificate")
+	c.ClientCertAuth = true
+	assert.True(t, in.etcdAccepts(client))
+	c.ClientCertAuth, c.TrustedCAFile = false, "ca.crt"
+	assert.True(t, in.etcdAccepts(client))
+	assert.False(t, in.etcdAccepts(visits["AdminServer"]))
+	c.TLSPolicy.AllowedCNs = []string{"other"}
+	assert.False(t, in.etcdAccepts(client))
+}
+
+func TestPasswordOfAnEtcdUser(t *testing.T) {
+	in := Inspector{matched: new(atomic.Pointer[[sha256.Size]byte])}
+	user := &authpb.User{Password: must.Get(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost))(t)}
+	right := &guard.Visit{EtcdPassword: "pw"}
+	assert.True(t, in.passwordMatches(right, user))
+	remembered := in.matched.Load()
+	assert.False(t, in.passwordMatches(&guard.Visit{EtcdPassword: "guess"}, user))
+	assert.False(t, in.passwordMatches(&guard.Visit{}, &authpb.User{}))
+
+	user.Options = &authpb.UserAddOptions{}
+	assert.True(t, in.passwordMatches(right, user))
+	assert.Same(t, remembered, in.matched.Load(), "bcrypt has run again")
+	user.Options.NoPassword = true
+	assert.False(t, in.passwordMatches(right, user))
+}
