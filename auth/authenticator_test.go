@@ -218,7 +218,9 @@ func TestWebTokens(t *testing.T) {
 		assert.Equal(t, "etcdserver: invalid auth token", s.identify(s.with("token", forged)))
 		// A server with only the public key accepts tokens from other servers.
 		if strings.Contains(options, "ES256") {
-			v := enabled(t, Options{Tokens: "jwt,sign-method=ES256,pub-key=" + public})
+			v := newServer(t, Options{Tokens: "jwt,sign-method=ES256,pub-key=" + public})
+			v.memory = s.memory
+			v.open()
 			assert.Equal(t, "w", v.identify(v.with("token", token)))
 			_, err := v.keeper.Authenticator(v).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "w", Password: "pw"})
 			got := status.Convert(err).Message()

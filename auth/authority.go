@@ -34,7 +34,7 @@ func (k *Keeper) Authority(s *mvcc.Store) (mvcc.Authority, error) {
 		etcd:   etcd.NewAuthStore(k.log, records{s}, k.provider, k.cost),
 	}
 	k.tokens.invalidateAll()
-	a.publish()
+	k.publish(a.state(), records{s}.GetAllUsers())
 	return a, nil
 }
 
@@ -44,9 +44,8 @@ func authorityOf(s *mvcc.Store) *Authority {
 	return a
 }
 
-// publish updates the state for callers that do not hold the Store's lock.
-func (a *Authority) publish() {
-	a.keeper.state.Store(&State{Enabled: a.etcd.IsAuthEnabled(), Revision: a.etcd.Revision()})
+func (a *Authority) state() State {
+	return State{Enabled: a.etcd.IsAuthEnabled(), Revision: a.etcd.Revision()}
 }
 
 // Permit implements mvcc.Authority.
@@ -82,7 +81,9 @@ func (a *Authority) Apply(z proto.Zxid, request mvcc.Message) (mvcc.Message, err
 	if err != nil {
 		return nil, toGRPCError(err)
 	}
-	a.publish()
+	if s := a.state(); s != a.keeper.state.Load().State {
+		a.keeper.publish(s, records{a.store}.GetAllUsers())
+	}
 	return response, nil
 }
 

@@ -367,7 +367,7 @@ func TestOpenedAgain(t *testing.T) {
 		s.keeper.tokens.assign("t.1", "w")
 		again()
 		s.open()
-		if got := fmt.Sprint(*s.keeper.state.Load()); got != want || s.store.Size() != size {
+		if got := fmt.Sprint(s.keeper.state.Load().State); got != want || s.store.Size() != size {
 			t.Errorf("%d: %s, want %s; size %d, want %d", i, got, want, s.store.Size(), size)
 		}
 		for b := s.store.Take(); b != nil; b = s.store.Take() {

@@ -59,10 +59,10 @@ func FuzzApply(f *testing.F) {
 				"response %v and error %v", r.Response, r.Err)
 		}
 		s.save()
-		state := *s.keeper.state.Load()
+		state := s.keeper.state.Load().State
 		s.open()
-		if *s.keeper.state.Load() != state {
-			t.Fatalf("%v became %v when opened again", state, *s.keeper.state.Load())
+		if s.keeper.state.Load().State != state {
+			t.Fatalf("%v became %v when opened again", state, s.keeper.state.Load().State)
 		}
 	})
 }

@@ -40,7 +40,7 @@ type Keeper struct {
 
 	// The state of the newest Authority, for callers that do not hold the Store's lock. It can be
 	// out of date.
-	state atomic.Pointer[State]
+	state atomic.Pointer[published]
 }
 
 // New returns a Keeper. It reads the files that the options name.
@@ -59,7 +59,7 @@ func New(o Options) (*Keeper, error) {
 			bcrypt.MinCost, bcrypt.MaxCost)
 	}
 	k := &Keeper{log: o.Log, cost: o.Cost, tokens: tokens{ttl: o.TokenTTL, now: time.Now}}
-	k.state.Store(&initialState)
+	k.publish(initialState, nil)
 	var err error
 	switch kind, _, _ := strings.Cut(o.Tokens, ","); {
 	case o.Tokens == "" || o.Tokens == "simple":
@@ -69,7 +69,7 @@ func New(o Options) (*Keeper, error) {
 			return nil, fmt.Errorf("tokens %q: %w", o.Tokens, err)
 		}
 		if k.provider, err = etcd.NewTokenProvider(o.Log, o.Tokens, nil, 0); err == nil {
-			k.jwt, err = newWebTokens(k.provider)
+			k.jwt, err = newWebTokens(k.provider, o.Tokens)
 		}
 	default:
 		return nil, fmt.Errorf("unknown token type %q: expected \"simple\" or \"jwt,...\"",

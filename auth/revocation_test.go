@@ -2,7 +2,12 @@ package auth
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
 	"encoding/base64"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	etcd "go.etcd.io/etcd/server/v3/auth"
 	"golang.org/x/crypto/bcrypt"
 
 	"zebu/internal/dev/must"
@@ -94,9 +100,7 @@ func (partitioned) ReadPoint(context.Context) error { return rpctypes.ErrGRPCNoL
 
 // The password may have been changed on the other side of the partition.
 func TestPartitionedServerRefusesLogin(t *testing.T) {
-	key := filepath.Join(t.TempDir(), "key")
-	require.NoError(t, os.WriteFile(key, []byte("a secret"), 0o600))
-	for _, tokens := range []string{"simple", "jwt,sign-method=HS256,priv-key=" + key} {
+	for _, tokens := range []string{"simple", webTokenOptions(t).Tokens} {
 		s := enabled(t, Options{Tokens: tokens})
 		assert.ErrorIs(t, s.tryLogin(partitioned{s}, "r", "pr"), rpctypes.ErrGRPCNoLeader, tokens)
 	}
@@ -113,5 +117,65 @@ func TestLoginWhileUserIsRemoved(t *testing.T) {
 		s.before = func() { s.must("root", changes...) }
 		assert.ErrorIs(t, s.tryLogin(s, "r", "pr"), rpctypes.ErrGRPCAuthFailed, name)
 		assert.Empty(t, s.keeper.tokens.users, name)
+	}
+}
+
+func webTokenOptions(t *testing.T) Options {
+	key := filepath.Join(t.TempDir(), "key")
+	require.NoError(t, os.WriteFile(key, []byte("a secret"), 0o600))
+	return Options{Tokens: "jwt,sign-method=HS256,priv-key=" + key}
+}
+
+func TestTokenEndsWithItsPassword(t *testing.T) {
+	const invalid = "etcdserver: invalid auth token"
+	remove := []mvcc.Message{&pb.AuthUserDeleteRequest{Name: "r"}}
+	for _, o := range []Options{{}, webTokenOptions(t)} {
+		for name, changes := range map[string][]mvcc.Message{
+			"changed":   {&pb.AuthUserChangePasswordRequest{Name: "r", Password: "new"}},
+			"deleted":   remove,
+			"recreated": append(remove, addUser("r", "pr", "root")...),
+		} {
+			s := enabled(t, o)
+			old, other := s.with("token", s.login("r", "pr")), s.with("token", s.login("w", "pw"))
+			s.must("root", changes...)
+			assert.Equal(t, invalid, s.identify(old), name)
+			assert.Equal(t, "w", s.identify(other), name)
+			s.open()
+			assert.Equal(t, invalid, s.identify(old), "%s, after a restart", name)
+		}
+	}
+}
+
+func TestWebTokenOfNewPasswordAtLaggingServer(t *testing.T) {
+	o := webTokenOptions(t)
+	ahead, behind := enabled(t, o), enabled(t, o)
+	change := &pb.AuthUserChangePasswordRequest{Name: "r", Password: "new"}
+	ahead.must("root", change) // which hashes the password
+	record := mvcc.NewRecord(change)
+	record.User = "root"
+	behind.unapplied = [][]byte{must.Get(record.Encode())(t)}
+	assert.Equal(t, "r", behind.identify(behind.with("token", ahead.login("r", "new"))))
+}
+
+// etcd, zebu 0.9.0 and outside signers make tokens without the claim, and ignore it.
+func TestWebTokensAreCompatibleWithEtcd(t *testing.T) {
+	s := enabled(t, webTokenOptions(t))
+	theirs := etcd.NewAuthStore(nil, records{s.store}, s.keeper.provider, bcrypt.MinCost)
+	token := must.Get(theirs.Authenticate(t.Context(), "r", ""))(t).Token
+	assert.Equal(t, "r", s.identify(s.with("token", token)))
+	info := must.Get(theirs.AuthInfoFromCtx(s.with("token", s.login("r", "pr"))))(t)
+	assert.Equal(t, &etcd.AuthInfo{Username: "r", Revision: s.revision()}, info)
+}
+
+func TestWebTokenKeyTypes(t *testing.T) {
+	_, edKey, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	rsaKey := must.Get(rsa.GenerateKey(rand.Reader, 1024))(t)
+	for method, key := range map[string]any{"EdDSA": edKey, "RS256": rsaKey, "PS256": rsaKey} {
+		file := filepath.Join(t.TempDir(), "key")
+		block := &pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(key))(t)}
+		require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(block), 0o600))
+		s := enabled(t, Options{Tokens: "jwt,priv-key=" + file + ",sign-method=" + method})
+		assert.Equal(t, "r", s.identify(s.with("token", s.login("r", "pr"))), method)
 	}
 }

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
-	"go.etcd.io/etcd/api/v3/authpb"
+	"github.com/golang-jwt/jwt/v5"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	etcd "go.etcd.io/etcd/server/v3/auth"
 	"golang.org/x/crypto/bcrypt"
@@ -16,22 +17,39 @@ import (
 	"zebu/mvcc"
 )
 
-// webTokens creates and checks JSON web tokens with etcd's code. A token contains the name of the
-// user, the revision and the time of expiry. etcd's code can be called only through an auth store,
-// so each token is signed through a temporary store that contains only this user and revision.
+// webTokens creates and checks JSON web tokens. They have etcd's claims, and passwordClaim, which
+// etcd ignores. etcd's code validates the options and verifies the tokens.
 type webTokens struct {
-	provider etcd.TokenProvider
-	reader   etcd.AuthStore
+	reader etcd.AuthStore // etcd's code can be called only through an auth store
+	method jwt.SigningMethod
+	key    any // nil on a server that has no private key
+	ttl    time.Duration
+}
+
+// passwordClaim is the name of the claim with the result of passwordID.
+const passwordClaim = "zebu_password_id"
+
+// claims are the contents of a web token, besides its time of expiry.
+type claims struct {
+	User     string
+	Revision uint64
+	Password string // "" if the token has no passwordClaim
+}
+
+// option returns the value of one of the options of tokens.
+func option(options, name string) string {
+	for o := range strings.SplitSeq(options, ",") {
+		if value, ok := strings.CutPrefix(o, name+"="); ok {
+			return value
+		}
+	}
+	return ""
 }
 
 // checkKeyFiles refuses the options of tokens if they name a huge file. etcd's code reads the files
 // whole, and reports all other errors.
 func checkKeyFiles(options string) error {
-	for option := range strings.SplitSeq(options, ",") {
-		name, file, _ := strings.Cut(option, "=")
-		if name != "pub-key" && name != "priv-key" {
-			continue
-		}
+	for _, file := range []string{option(options, "pub-key"), option(options, "priv-key")} {
 		if info, err := os.Stat(file); err == nil && info.Size() > textfile.MaxSize {
 			return fmt.Errorf("%s: %w", file, &textfile.TooLargeError{Limit: textfile.MaxSize})
 		}
@@ -39,47 +57,65 @@ func checkKeyFiles(options string) error {
 	return nil
 }
 
-func newWebTokens(provider etcd.TokenProvider) (*webTokens, error) {
-	w := &webTokens{provider: provider}
-	var err error
-	w.reader, err = w.storeOf(nil, 1)
-	return w, err
-}
-
-func (w *webTokens) storeOf(u *authpb.User, revision uint64) (etcd.AuthStore, error) {
+// newWebTokens takes the options from which the provider was made.
+func newWebTokens(provider etcd.TokenProvider, options string) (*webTokens, error) {
 	scratch, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})
 	if err != nil {
 		return nil, err
 	}
-	r := records{scratch}
-	r.SetAuth(StateKey, State{Enabled: true, Revision: revision}.Encode())
-	if u != nil {
-		r.UnsafePutUser(u)
+	scratch.SetAuth(StateKey, State{Enabled: true, Revision: 1}.Encode())
+	w := &webTokens{
+		reader: etcd.NewAuthStore(nil, records{scratch}, provider, bcrypt.MinCost),
+		method: jwt.GetSigningMethod(option(options, "sign-method")),
+		ttl:    etcd.DefaultTTL,
 	}
-	return etcd.NewAuthStore(nil, r, w.provider, bcrypt.MinCost), nil
+	if ttl, err := time.ParseDuration(option(options, "ttl")); err == nil {
+		w.ttl = ttl
+	}
+	if file := option(options, "priv-key"); file != "" {
+		w.key, err = readSigningKey(file, w.method)
+	}
+	return w, err
+}
+
+func readSigningKey(file string, method jwt.SigningMethod) (any, error) {
+	data, err := os.ReadFile(file)
+	if err != nil || len(data) == 0 {
+		return nil, err
+	}
+	switch method.(type) {
+	case *jwt.SigningMethodHMAC:
+		return data, nil
+	case *jwt.SigningMethodECDSA:
+		return jwt.ParseECPrivateKeyFromPEM(data)
+	case *jwt.SigningMethodEd25519:
+		return jwt.ParseEdPrivateKeyFromPEM(data)
+	}
+	return jwt.ParseRSAPrivateKeyFromPEM(data)
 }
 
 // sign creates a token. It fails on a server that has no private key.
-func (w *webTokens) sign(ctx context.Context, user string, revision uint64) (string, error) {
-	store, err := w.storeOf(&authpb.User{Name: []byte(user)}, revision)
-	if err != nil {
-		return "", fmt.Errorf("sign a token: %w", err)
+func (w *webTokens) sign(c claims) (string, error) {
+	if w.key == nil {
+		return "", etcd.ErrVerifyOnly
 	}
-	response, err := store.Authenticate(ctx, user, "")
-	if err != nil {
-		return "", err
-	}
-	return response.Token, nil
+	return jwt.NewWithClaims(w.method, jwt.MapClaims{
+		"username":    c.User,
+		"revision":    c.Revision,
+		"exp":         time.Now().Add(w.ttl).Unix(),
+		passwordClaim: c.Password,
+	}).SignedString(w.key)
 }
 
-// verify checks a token and returns its user and revision.
-func (w *webTokens) verify(
-	ctx context.Context, token string,
-) (user string, revision uint64, ok bool) {
+// verify checks the signature and the expiry of a token, and returns its claims.
+func (w *webTokens) verify(ctx context.Context, token string) (c claims, ok bool) {
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(rpctypes.TokenFieldNameGRPC, token))
 	info, err := w.reader.AuthInfoFromCtx(ctx)
 	if err != nil || info == nil {
-		return "", 0, false
+		return c, false
 	}
-	return info.Username, info.Revision, true
+	all := jwt.MapClaims{}
+	_, _, err = jwt.NewParser().ParseUnverified(token, all)
+	password, _ := all[passwordClaim].(string)
+	return claims{info.Username, info.Revision, password}, err == nil
 }

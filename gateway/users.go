@@ -23,6 +23,10 @@ func change[T mvcc.Message](
 	if err := s.Authenticator.Prepare(r); err != nil {
 		return resp, err
 	}
+	// A server that lags could accept a token whose password has been changed.
+	if err := s.readPoint(ctx); err != nil {
+		return resp, err
+	}
 	result, err := s.propose(ctx, r)
 	if err != nil {
 		return resp, err
