@@ -65,6 +65,13 @@ type Authenticator interface {
 	//	all others                              to be an administrator (to have the role root)
 	Permit(s *mvcc.Store, user string, revision uint64, r mvcc.Message) error
 
+	// Revision returns the newest revision of users and roles that this server knows, or 0 while
+	// authentication is disabled. The context ends when that number changes.
+	Revision() (uint64, context.Context)
+
+	// PasswordID returns a value that changes whenever the password of a user is set.
+	PasswordID(user string) string
+
 	// Query answers the requests AuthStatus, UserGet, UserList, RoleGet and RoleList, which change
 	// nothing. The caller fills in the header.
 	Query(s *mvcc.Store, r mvcc.Message) (mvcc.Message, error)

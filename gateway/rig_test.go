@@ -141,11 +141,14 @@ type rig struct {
 	web      *http.Client
 }
 
-func withRig(t *testing.T, test func(*rig)) {
+func withRig(t *testing.T, test func(*rig)) { withTokenTTL(t, longTTL*time.Second, test) }
+
+// withTokenTTL is withRig with tokens that expire.
+func withTokenTTL(t *testing.T, ttl time.Duration, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		keeper := must.Get(auth.New(auth.Options{
 			Cost:     bcrypt.MinCost,
-			TokenTTL: longTTL * time.Second,
+			TokenTTL: ttl,
 		}))(t)
 		config := must.Get(quorum.ParseConfig("server.1=192.0.2.1:2888:3888\n" +
 			"server.2=192.0.2.2:2888:3888\nserver.3=192.0.2.3:2888:3888\nversion=0"))(t)

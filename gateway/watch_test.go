@@ -213,6 +213,9 @@ func (prefixAuth) Identify(ctx context.Context) (string, uint64, error) {
 	return "", 0, nil
 }
 
+func (prefixAuth) Revision() (uint64, context.Context) { return 0, context.Background() }
+func (prefixAuth) PasswordID(string) string            { return "" }
+
 func (prefixAuth) Permit(_ *mvcc.Store, user string, revision uint64, r mvcc.Message) error {
 	w, ok := r.(*pb.WatchCreateRequest)
 	switch {

@@ -208,6 +208,9 @@ func (w *WatchStream) cancelAt(r *mvcc.WatchResponse, revision int64, reason str
 
 // skips reports whether a response follows such a cancellation. The last one is that of the hub.
 func (w *WatchStream) skips(r *mvcc.WatchResponse) bool {
+	if r.Created { // a refusal has the id NoWatch, which a client can also give to a watch
+		return false
+	}
 	isSkipped := w.cancelled[r.Watch]
 	if r.Canceled {
 		delete(w.cancelled, r.Watch)
