@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 
 	"google.golang.org/grpc/credentials"
@@ -40,6 +41,19 @@ func callerOf(ctx context.Context) audit.Caller {
 	}
 	info, _ := p.AuthInfo.(credentials.TLSInfo)
 	return callerAt(p.Addr.String(), &info.State)
+}
+
+// certificatesOf returns the certificates that a call's client has presented.
+func (s *Server) certificatesOf(ctx context.Context) []*x509.Certificate {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return nil
+	}
+	if call := s.jsonCalls.find(ctx); call != nil && p.Addr.Network() == "pipe" {
+		return call.certificates
+	}
+	info, _ := p.AuthInfo.(credentials.TLSInfo)
+	return info.State.PeerCertificates
 }
 
 // callerAt returns the caller of a connection. state may be nil.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -227,6 +228,12 @@ func (s *clusterServer) reconfigure(
 ) ([]*pb.Member, error) {
 	var text string
 	err := s.callBounded(ctx, func(bounded context.Context) (err error) {
+		if s.PermitReconfig != nil {
+			from, _ := netip.ParseAddr(callerOf(ctx).IP) // a Unix socket has none
+			if err := s.PermitReconfig(bounded, from, s.certificatesOf(ctx)); err != nil {
+				return err
+			}
+		}
 		text, err = s.Node.Reconfigure(bounded, joining, leaving)
 		return err
 	})

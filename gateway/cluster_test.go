@@ -2,6 +2,8 @@ package gateway_test
 
 import (
 	"context"
+	"crypto/x509"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -31,4 +33,22 @@ func TestMemberChangesReplaceNoVoter(t *testing.T) {
 		rpctypes.ErrPeerURLExist)
 	assert.ErrorIs(t, errorOf(c.MemberUpdate(ctx, 5, []string{"http://192.0.2.5:2888"})),
 		rpctypes.ErrMemberNotFound)
+}
+
+func TestEachMemberChangeNeedsThePermissionOfReconfig(t *testing.T) {
+	config := must.Get(quorum.ParseConfig(twoMembers + "server.3=192.0.2.3:2888:3888:observer\nversion=0"))(t)
+	node := newNode(t, gatewaytest.Options{Config: config})
+	refuse := func(context.Context, netip.Addr, []*x509.Certificate) error { return rpctypes.ErrGRPCPermissionDenied }
+	c, ctx := startInside(t, node, gateway.Options{PermitReconfig: refuse}).client(t), testContext(t)
+	urls := []string{"http://192.0.2.4:2888"}
+	for _, err := range []error{
+		errorOf(c.MemberAdd(ctx, urls)),
+		errorOf(c.MemberAddAsLearner(ctx, urls)),
+		errorOf(c.MemberUpdate(ctx, 2, urls)),
+		errorOf(c.MemberPromote(ctx, 3)),
+		errorOf(c.MemberRemove(ctx, 2)),
+	} {
+		assert.ErrorIs(t, err, rpctypes.ErrPermissionDenied)
+	}
+	assert.Same(t, config, node.Status().Config)
 }

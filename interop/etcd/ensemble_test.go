@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-zookeeper/zk"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -402,6 +403,13 @@ func TestEtcdMembers(t *testing.T) {
 		})
 	}
 	members("three", "server.1 false", "server.2 false", "server.3 false")
+	_, err := c.MemberRemove(t.Context(), 2)
+	require.ErrorContains(t, err, "setAcl /zookeeper/config world:anyone:r,ip:127.0.0.1:w")
+	super := peertest.Connect(t, 30*time.Second, e.Member(1).Addr())
+	require.NoError(t, super.AddAuth("digest", []byte("super:test")))
+	acl := append(zk.WorldACL(zk.PermRead), zk.ACL{Perms: zk.PermWrite, Scheme: "ip", ID: "127.0.0.1"})
+	_, err = super.SetACL("/zookeeper/config", acl, -1)
+	require.NoError(t, err)
 
 	four := e.Add("zebu+o")
 	four.EtcdPort = peertest.FreePort(t)

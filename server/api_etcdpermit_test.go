@@ -1,0 +1,66 @@
+package server
+
+import (
+	"crypto/x509"
+	"net/netip"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/peertest"
+	"zebu/internal/security/certs/certstest"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+)
+
+var operatorAddr, otherAddr = netip.MustParseAddr("127.0.0.7"), netip.MustParseAddr("127.0.0.8")
+
+func TestReconfigPermissionFollowsTheACL(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		root, other := certstest.Authority(t, "root"), certstest.Authority(t, "other")
+		stores := filepath.ToSlash(certstest.Dir(t, certstest.Server(t, root, "zk"), root))
+		s, _, _ := startHangingEnsemble(t, "reconfigEnabled=true", peertest.SuperDigest[len("zookeeper."):],
+			"client.portUnification=true", "X509AuthenticationProvider.superUser=CN=admin",
+			"ssl.keyStore.location="+stores, "ssl.trustStore.location="+stores)
+		permit := func(from netip.Addr, chain ...*x509.Certificate) error {
+			return s.PermitReconfig(t.Context(), from, chain)
+		}
+		assert.ErrorContains(t, permit(operatorAddr), "setAcl /zookeeper/config world:anyone:r,ip:127.0.0.7:w")
+		assert.NoError(t, permit(otherAddr, certstest.Client(t, root, "admin").Cert))
+		assert.Error(t, permit(otherAddr, certstest.Client(t, root, "app").Cert))
+		assert.Error(t, permit(otherAddr, certstest.Client(t, other, "admin").Cert), "only the etcd port trusts it")
+
+		c := zktest.Dial(t, s)
+		c.Connect(30_000)
+		require.Equal(t, proto.OK, c.Auth("digest", "super:test"))
+		acl := []proto.ACL{
+			{Perms: proto.PermAll &^ proto.PermWrite, ID: proto.ID{Scheme: "world", ID: "anyone"}},
+			{Perms: proto.PermWrite, ID: proto.ID{Scheme: "ip", ID: operatorAddr.String()}},
+		}
+		c.Must(1, proto.OpSetACL, &proto.SetACLRequest{Path: "/zookeeper/config", Version: -1, ACL: acl})
+		assert.NoError(t, permit(operatorAddr))
+		assert.Error(t, permit(otherAddr))
+		assert.Error(t, permit(netip.Addr{}))
+	})
+}
+
+func TestReconfigPermissionFollowsTheSettings(t *testing.T) {
+	const open = "reconfigEnabled=true\nskipACL=yes\n"
+	for lines, want := range map[string]string{
+		"reconfigEnabled=false": "reconfigEnabled is false",
+		open:                    "",
+		open + "enforce.auth.enabled=true\nenforce.auth.schemes=digest": "requires authentication",
+	} {
+		memnet.Run(t, want, func(t *testing.T) {
+			s, _, _ := startHangingEnsemble(t, lines)
+			if err := s.PermitReconfig(t.Context(), otherAddr, nil); want == "" {
+				assert.NoError(t, err, lines)
+			} else {
+				assert.ErrorContains(t, err, want, lines)
+			}
+		})
+	}
+}
