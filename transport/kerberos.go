@@ -28,8 +28,7 @@ type Kerberos struct {
 func (k *Kerberos) dialed(c *conn, id proto.ServerID) error {
 	host := c.host
 	// The peer may have asked to be dialed at an address that is not in its server line.
-	hosts, listed := k.Members.hosts(id)
-	if listed && len(hosts) > 0 && !slices.Contains(hosts, host) {
+	if hosts := k.Members.hosts(id); len(hosts) > 0 && !slices.Contains(hosts, host) {
 		host = hosts[0]
 	}
 	service := kerberos.MemberService(k.PeerService, host)

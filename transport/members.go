@@ -13,11 +13,13 @@ import (
 // goroutines.
 type Members struct {
 	configs atomic.Pointer[[2]*quorum.Config]
+	first   atomic.Pointer[quorum.Config] // the active configuration at startup
 }
 
 // Set replaces the lines with those of the active configuration and of the last proposed one, which
 // may be nil. The caller must not change them afterwards.
 func (m *Members) Set(active, proposed *quorum.Config) {
+	m.first.CompareAndSwap(nil, active)
 	if old := m.configs.Load(); old == nil || old[0] != active || old[1] != proposed {
 		m.configs.Store(&[2]*quorum.Config{active, proposed})
 	}
@@ -30,14 +32,15 @@ func (m *Members) peers() []Peer {
 	return nil
 }
 
-// hosts returns the hosts in the lines of a server. If it has no line, hosts returns those of all
-// servers, and false.
-func (m *Members) hosts(id proto.ServerID) (hosts []string, listed bool) {
-	peers := m.peers()
-	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.ID == id }); i >= 0 {
-		return hostsOf(peers[i]), true
+// hosts returns the hosts in the lines of a server, without wildcard addresses. A leader whose own
+// line has such an address passes it on with its configuration. Then the line at startup counts.
+func (m *Members) hosts(id proto.ServerID) []string {
+	isOther := func(p Peer) bool { return p.ID != id }
+	lines := slices.DeleteFunc(m.peers(), isOther)
+	if len(lines) > 0 && len(hostsOf(lines...)) == 0 {
+		lines = slices.DeleteFunc(ElectionPeers(m.first.Load()), isOther)
 	}
-	return hostsOf(peers...), false
+	return hostsOf(lines...)
 }
 
 // hostsOf returns the hosts of servers, without wildcard addresses.

@@ -296,7 +296,7 @@ func (m *Mesh) accepted(ctx context.Context, c *conn) {
 	c.server = electionAddr(c, &hello)
 	log := m.log.With(zap.Stringer("peer", c.RemoteAddr()), zap.Int64("id", int64(hello.ID)))
 	switch {
-	case isLogged(err):
+	case isLogged(err), errors.Is(err, io.EOF): // such as 'zebu config check'
 	case err != nil:
 		log.Warn("election port: connection refused", zap.Error(err))
 	case hello.ID == m.opts.ID:

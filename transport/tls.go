@@ -11,10 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
 	"zebu/internal/security/certs"
-	"zebu/internal/sys/loglimit"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 )
@@ -29,24 +26,19 @@ type TLSOptions struct {
 	AcceptPlain      bool
 	DetectionTimeout time.Duration
 	// CheckDialed and CheckAccepted compare the names in the certificate of a peer with its server
-	// line in Members. A peer whose names do not match is refused if StrictNames is set. Otherwise
-	// it is only reported.
-	CheckDialed, CheckAccepted, StrictNames bool
-	Members                                 *Members
-	Log                                     *zap.Logger
+	// line in Members, and refuse the peer if they do not match.
+	CheckDialed, CheckAccepted bool
+	Members                    *Members
 }
 
 // TLS encrypts all connections of one server to the others.
 type TLS struct {
 	o          TLSOptions
 	mismatches atomic.Int64
-	warnings   loglimit.Limiter // about names, by server id
 }
 
 // NewTLS returns the value for [Net.TLS].
-func NewTLS(o TLSOptions) *TLS {
-	return &TLS{o: o, warnings: loglimit.Limiter{Period: 24 * time.Hour}}
-}
+func NewTLS(o TLSOptions) *TLS { return &TLS{o: o} }
 
 // NameMismatches returns the number of connections whose certificate did not match the server line.
 func (t *TLS) NameMismatches() int64 { return t.mismatches.Load() }
@@ -121,7 +113,7 @@ func (t *TLS) dialed(
 		if err := verify(state); err != nil || !t.o.CheckDialed {
 			return err
 		}
-		return t.checkNames(state.PeerCertificates[0], id, peer)
+		return t.checkNames(state.PeerCertificates[0], id)
 	}
 	return (&tlsConn{tls.Client(raw, config), t.o.Dial, peer}).handshake(ctx)
 }
@@ -178,30 +170,26 @@ func (t *TLS) verifyPeer(c *conn, id proto.ServerID) error {
 		return nil // ssl.quorum.clientAuth allows that
 	}
 	secure.peer = fmt.Sprintf("server %d (%s)", id, sock.Source(c))
-	if err := t.checkNames(chain[0], id, secure.peer); err != nil {
+	if err := t.checkNames(chain[0], id); err != nil {
 		return secure.failed(err)
 	}
 	return nil
 }
 
-// checkNames compares a certificate with the line of a server. The certificate of a server without
-// a line must match one of the lines. A line with only a wildcard address allows all names.
-func (t *TLS) checkNames(cert *x509.Certificate, id proto.ServerID, peer string) error {
-	hosts, listed := t.o.Members.hosts(id)
-	if listed && len(hosts) == 0 {
-		return nil
+// checkNames compares a certificate with the line of a server. A server without a line, or with only
+// a wildcard address, must have the certificate of any member.
+func (t *TLS) checkNames(cert *x509.Certificate, id proto.ServerID) error {
+	hosts := t.o.Members.hosts(id)
+	if len(hosts) == 0 {
+		// This server's own line may have a wildcard address too.
+		if t.o.Accept.IsOwn(cert) || (t.o.Dial != nil && t.o.Dial.IsOwn(cert)) {
+			return nil
+		}
+		hosts = hostsOf(t.o.Members.peers()...)
 	}
 	err := certs.CheckNames(cert, hosts)
-	if err == nil {
-		return nil
+	if err != nil {
+		t.mismatches.Add(1)
 	}
-	t.mismatches.Add(1)
-	if t.o.StrictNames {
-		return err
-	}
-	if _, ok := t.warnings.Allow(fmt.Sprint(id), time.Now()); ok {
-		text, _ := t.o.Accept.Describe(peer, err)
-		t.o.Log.Warn(text + ". It is accepted; zebu.ssl.quorum.strictNames=true refuses it")
-	}
-	return nil
+	return err
 }

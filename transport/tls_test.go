@@ -33,10 +33,11 @@ func configWithHosts(hosts ...string) *quorum.Config {
 	return c
 }
 
-// testTLS is the TLS of one server, with strict names, and its log.
+// testTLS is the TLS of one server, and its log.
 type testTLS struct {
 	*TLS
-	log *observer.ObservedLogs
+	log    *observer.ObservedLogs
+	logger *zap.Logger
 }
 
 func newTestTLS(t *testing.T, own, trusted *ca.Pair) testTLS {
@@ -60,12 +61,10 @@ func newTestTLS(t *testing.T, own, trusted *ca.Pair) testTLS {
 		Members:          members,
 		CheckDialed:      true,
 		CheckAccepted:    true,
-		StrictNames:      true,
-		Log:              zap.New(core),
-	}), logs}
+	}), logs, zap.New(core)}
 }
 
-func (s testTLS) net() Net { return Net{TLS: s.TLS, Log: s.o.Log} }
+func (s testTLS) net() Net { return Net{TLS: s.TLS, Log: s.logger} }
 
 // awaitFailures waits for n failed handshakes. The log must have one line about them.
 func (s testTLS) awaitFailures(t *testing.T, reason certs.Reason, n uint64, text string) {
@@ -159,31 +158,62 @@ func TestTLSNames(t *testing.T) {
 		id              int64
 		fits            bool
 	}{
-		"own lines":              {"zk1", "zk2", 2, true},
-		"leader of another line": {"zk3", "zk2", 2, false},
-		"proposed line":          {"zk1", "moved", 2, true},
-		"wildcard address":       {"zk1", "any", 4, true},
-		"no line, known host":    {"zk1", "zk3", 9, true},
-		"no line, other host":    {"zk1", "app", 9, false},
+		"own lines":                    {"zk1", "zk2", 2, true},
+		"leader of another line":       {"zk3", "zk2", 2, false},
+		"proposed line":                {"zk1", "moved", 2, true},
+		"wildcard address, known host": {"zk1", "zk3", 4, true},
+		"wildcard address, other host": {"zk1", "app", 4, false},
+		"no line, known host":          {"zk1", "zk3", 9, true},
+		"no line, other host":          {"zk1", "app", 9, false},
 	} {
-		for _, strict := range []bool{true, false} {
-			leader := newTestTLS(t, certstest.Member(t, root, tt.leader), root)
-			learner := newTestTLS(t, certstest.Member(t, root, tt.learner), root)
-			leader.o.StrictNames, learner.o.StrictNames = strict, strict
-			leader.o.Members.Set(configWithHosts("zk1", "zk2", "zk3", "0.0.0.0"), configWithHosts("zk1", "moved"))
-			l := newLeader(t, func(o *ListenOptions) { o.Net = leader.net() })
-			for range 2 {
-				_, err := follow(t, l, learner.net(), tt.id)
-				assert.Equal(t, tt.fits || !strict, err == nil,
-					"%s, strict %v: error %v", name, strict, err)
-			}
-			n := leader.NameMismatches() + learner.NameMismatches()
-			assert.Equal(t, tt.fits, n == 0, "%s, strict %v: %d mismatches", name, strict, n)
-			log := append(leader.log.All(), learner.log.All()...)
-			if !strict && !tt.fits && (len(log) != 1 || !strings.Contains(log[0].Message, "strictNames")) {
-				t.Errorf("%s: log %v, want one line that names the key", name, log)
-			}
-		}
+		leader := newTestTLS(t, certstest.Member(t, root, tt.leader), root)
+		learner := newTestTLS(t, certstest.Member(t, root, tt.learner), root)
+		leader.o.Members.Set(configWithHosts("zk1", "zk2", "zk3", "0.0.0.0"), configWithHosts("zk1", "moved"))
+		l := newLeader(t, func(o *ListenOptions) { o.Net = leader.net() })
+		_, err := follow(t, l, learner.net(), tt.id)
+		assert.Equal(t, tt.fits, err == nil, "%s: error %v", name, err)
+		assert.Equal(t, tt.fits, leader.NameMismatches()+learner.NameMismatches() == 0, name)
+	}
+}
+
+func TestOwnLineWithWildcardAddress(t *testing.T) {
+	t.Parallel()
+	root := certstest.Authority(t, "root")
+	own := certstest.Member(t, root, "zk1")
+	server := newTestTLS(t, own, root)
+	server.o.Members = &Members{}
+	server.o.Members.Set(configWithHosts("0.0.0.0", "zk2", "zk3"), nil)
+	l := newLeader(t, func(o *ListenOptions) { o.Net = server.net() })
+
+	stranger := newTestTLS(t, certstest.Member(t, root, "app"), root)
+	for _, id := range []int64{1, 2, 7} {
+		_, err := follow(t, l, stranger.net(), id)
+		assert.Error(t, err, "a stranger with the id %d", id)
+	}
+
+	member := newTestTLS(t, certstest.Member(t, root, "zk2"), root)
+	_, err := follow(t, l, member.net(), 2)
+	assert.NoError(t, err)
+	member.o.Members.Set(configWithHosts("0.0.0.0", "zk2", "zk3"), nil)
+	_, err = follow(t, l, member.net(), 2)
+	assert.NoError(t, err, "after it has adopted the leader's lines")
+
+	server.o.Members.Set(configWithHosts("0.0.0.0"), nil)
+	_, err = follow(t, l, newTestTLS(t, own, root).net(), 2)
+	assert.NoError(t, err, "a new member that shares the certificate")
+}
+
+// The others know the new host by the name of the old one, until they are restarted.
+func TestReplacedHostHasBothNames(t *testing.T) {
+	t.Parallel()
+	root := certstest.Authority(t, "root")
+	server := newTestTLS(t, certstest.Member(t, root, "zk1"), root)
+	l := newLeader(t, func(o *ListenOptions) { o.Net = server.net() })
+	both := certstest.Issue(t, root, ca.Request{Name: "zk4", Hosts: []string{"zk4", "zk3"}})
+	for _, host := range []string{"zk3", "zk4"} {
+		server.o.Members.Set(configWithHosts("zk1", "zk2", host), nil)
+		_, err := follow(t, l, newTestTLS(t, both, root).net(), 3)
+		assert.NoError(t, err, host)
 	}
 }
 

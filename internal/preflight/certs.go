@@ -57,6 +57,7 @@ type Chain struct {
 func checkCerts(c *conf.Config, now time.Time) (r certReport) {
 	if c.QuorumTLS() {
 		r.checkQuorum(c.QuorumCerts(), now)
+		r.checkMembers(c)
 	}
 	for _, o := range certsForClients(c) {
 		r.checkStores(o, now)

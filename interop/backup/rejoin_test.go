@@ -108,7 +108,7 @@ func TestRejoinAfterRecovery(t *testing.T) {
 }
 
 // The members refuse a server whose host has no line, also at the election port.
-func TestRejoinWithStrictNames(t *testing.T) {
+func TestRejoinWithTLS(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has several loopback addresses")
 	}
@@ -119,7 +119,7 @@ func TestRejoinWithStrictNames(t *testing.T) {
 		dir := certstest.Dir(t, certstest.Member(t, authority, m.Host), authority)
 		m.ClientHost = m.Host
 		m.Lines = []string{
-			"sslQuorum=true", "zebu.ssl.quorum.strictNames=true", "etcd.clientPortAddress=" + m.Host,
+			"sslQuorum=true", "etcd.clientPortAddress=" + m.Host,
 			"ssl.quorum.keyStore.location=" + dir, "ssl.quorum.trustStore.location=" + dir,
 		}
 	})

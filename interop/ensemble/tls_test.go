@@ -57,7 +57,7 @@ func issueCertificates(e *peertest.Ensemble) *ca.Pair {
 	return root
 }
 
-var strictTLS = []string{"sslQuorum=true", "zebu.ssl.quorum.strictNames=true"}
+var strictTLS = []string{"sslQuorum=true"}
 
 var requireSASL = []string{
 	"quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true",
@@ -214,10 +214,8 @@ func TestNewAuthority(t *testing.T) {
 func TestCertificateOfOtherHost(t *testing.T) {
 	t.Parallel()
 	for lines, refused := range map[string]bool{
-		"ssl.quorum.hostnameVerification=true":              false,
-		"zebu.ssl.quorum.strictNames=true":                  true,
-		"fips-mode=false":                                   true,
-		"fips-mode=false zebu.ssl.quorum.strictNames=false": false,
+		"fips-mode=true":                        true,
+		"ssl.quorum.hostnameVerification=false": false,
 	} {
 		t.Run(lines, func(t *testing.T) {
 			e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
@@ -232,7 +230,6 @@ func TestCertificateOfOtherHost(t *testing.T) {
 				e.Start(1)
 			} else {
 				e.AwaitServing(1)
-				awaitLogLine(t, e.Member(3), "zebu.ssl.quorum.strictNames=true refuses it")
 			}
 			peertest.Connect(t, 30*time.Second, e.Member(2).Addr()).MustCreate("/written", "", 0)
 			e.RequireSameData()
@@ -240,9 +237,9 @@ func TestCertificateOfOtherHost(t *testing.T) {
 	}
 }
 
-// TestJoinWithStrictNames adds a server whose host is in no line yet. The others accept its
+// TestJoinWithTLS adds a server whose host is in no line yet. The others accept its
 // certificate after the reconfiguration.
-func TestJoinWithStrictNames(t *testing.T) {
+func TestJoinWithTLS(t *testing.T) {
 	t.Parallel()
 	need.Loopbacks(t)
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")

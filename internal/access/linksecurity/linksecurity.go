@@ -37,9 +37,7 @@ func (s *Security) loadTLS(cfg *conf.Config, log *zap.Logger, all *certs.Links) 
 		DetectionTimeout: ssl.DetectionTimeout,
 		CheckDialed:      ssl.HostnameVerification,
 		CheckAccepted:    ssl.HostnameVerification && ssl.ClientHostnameVerification,
-		StrictNames:      strictNames(cfg),
 		Members:          &s.Members,
-		Log:              log,
 	}
 	for _, options := range cfg.QuorumCerts() {
 		source, err := certs.New(options, log)
@@ -57,17 +55,8 @@ func (s *Security) loadTLS(cfg *conf.Config, log *zap.Logger, all *certs.Links) 
 	s.TLS = transport.NewTLS(o)
 	log.Info("TLS between servers", zap.Bool("sslQuorum", cfg.SSLQuorum),
 		zap.Bool("portUnification", cfg.PortUnification),
-		zap.Bool("strictNames", o.StrictNames && o.CheckDialed))
+		zap.Bool("hostnameVerification", o.CheckDialed))
 	return nil
-}
-
-// strictNames reports whether to refuse a server whose certificate does not match the host in its
-// server line. ZooKeeper 3.9 checks names only with fips-mode=false.
-func strictNames(cfg *conf.Config) bool {
-	if cfg.StrictNames != nil {
-		return *cfg.StrictNames
-	}
-	return cfg.FIPS != nil && !*cfg.FIPS
 }
 
 // loadAuth reads the credentials for SASL (docs/protocol/election.md#sasl-between-servers).

@@ -112,7 +112,8 @@ func (c *checker) checkCertificates(server, client *tls.Certificate) {
 	for _, pair := range slices.Compact(keyPairs{server, client}) {
 		if pair != nil && len(c.Hosts) > 0 && !MatchesHost(pair.Leaf, c.Hosts) {
 			hosts := strings.Join(escapeAll(c.Hosts), " or ")
-			warn(pair, fmt.Sprintf("is for %s; expected %s", namesOf(pair.Leaf), hosts))
+			c.add("keyStore.location", false, "the certificate %s is for %s; expected %s. %s",
+				subject(pair.Leaf), namesOf(pair.Leaf), hosts, NameRemedy)
 		}
 	}
 	if server != nil && !hasUsage(server.Leaf, x509.ExtKeyUsageServerAuth) {

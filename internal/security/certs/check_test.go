@@ -63,7 +63,7 @@ func TestCheck(t *testing.T) {
 			"warning: ssl.quorum.keyStore.location: the certificate CN=expired expired on " + day(expired) + ": renew it",
 		}},
 		{"other host", quorum(dirOptions("", certstest.Dir(t, certstest.Member(t, root, "zk2"), root))), []string{
-			"warning: ssl.quorum.keyStore.location: the certificate CN=member is for zk2; expected zk1",
+			"error: ssl.quorum.keyStore.location: the certificate CN=member is for zk2; expected zk1. " + NameRemedy,
 		}},
 		{"one purpose", quorum(dirOptions("", certstest.Dir(t, forServers, root))), []string{
 			"warning: ssl.quorum.keyStore.location: the certificate CN=zk1 is not for clients: its extended key usage lacks clientAuth",

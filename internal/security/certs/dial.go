@@ -60,8 +60,7 @@ func (d *Dialer) Config(host string) *tls.Config {
 func (d *Dialer) trustSelf(config *tls.Config) {
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {
-		_, own, _ := d.Source.current()
-		if own.has(state.PeerCertificates[0]) {
+		if d.Source.IsOwn(state.PeerCertificates[0]) {
 			return nil
 		}
 		return verify(state)

@@ -68,6 +68,16 @@ func CheckNames(cert *x509.Certificate, hosts []string) error {
 	return reject(cert, ReasonName, "is for %s; expected %s", namesOf(cert), expected)
 }
 
+// NameRemedy says what to do if the certificate of a member does not fit its server line.
+const NameRemedy = "Issue a certificate for that host, or set " +
+	"ssl.quorum.hostnameVerification=false, which admits any certificate of the CA"
+
+// IsOwn reports whether the key store has the private key of a certificate.
+func (s *Source) IsOwn(cert *x509.Certificate) bool {
+	_, own, _ := s.current()
+	return own.has(cert)
+}
+
 // namesOf returns the names in a certificate for messages.
 func namesOf(cert *x509.Certificate) string {
 	list := escapeAll(cert.DNSNames)

@@ -100,7 +100,7 @@ type Options struct {
 	// PlainPort says where clients can connect in plain text, such as "port 2181". It is for
 	// messages.
 	PlainPort string
-	// Hosts are the names and addresses at which others connect to this server. [Check] warns if
+	// Hosts are the names and addresses at which others connect to this server. [Check] fails if
 	// the certificate does not fit any.
 	Hosts []string
 }

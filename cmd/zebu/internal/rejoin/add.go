@@ -139,11 +139,7 @@ func (m *member) reconfigure(ctx context.Context, line *quorum.Member, limit tim
 // assumed to have this server's settings.
 func (m *member) refusesStrangers() bool {
 	cfg := m.cfg
-	checksNames := cfg.FIPS != nil && !*cfg.FIPS
-	if cfg.StrictNames != nil {
-		checksNames = *cfg.StrictNames
-	}
-	return (cfg.QuorumTLS() && checksNames) || cfg.Quorum.SASLServerRequired
+	return (cfg.QuorumTLS() && cfg.QuorumSSL.HostnameVerification) || cfg.Quorum.SASLServerRequired
 }
 
 // placeholder returns an observer that never runs. Its line makes this server's host known.
