@@ -48,11 +48,6 @@ type Config struct {
 	// SSLQuorum (sslQuorum) makes this server connect to the others with TLS. PortUnification
 	// (portUnification) lets them connect to it with TLS and in plain text.
 	SSLQuorum, PortUnification bool
-	// FIPS (fips-mode) is nil if it is not configured. ZooKeeper's default is true.
-	FIPS *bool
-	// StrictNames (zebu.ssl.quorum.strictNames) refuses servers whose certificates do not fit their
-	// lines. It is nil if it is not configured.
-	StrictNames *bool
 
 	// TickTime (tickTime) is the unit of session expiry and of all limits in ticks.
 	TickTime proto.Millis

@@ -4,11 +4,13 @@ package conf
 const (
 	alwaysReloads = "has no effect: zebu always uses the current certificate files"
 	noReverse     = "has no effect: zebu never does reverse DNS lookups"
-	noTimers      = "has no effect: zebu forms batches without timers"
-	noCache       = "has no effect: zebu shares large responses automatically"
-	noPipeline    = "has no effect: it configures ZooKeeper's internal threads, queues and buffers"
-	noWatchPool   = "has no effect: it configures a watch manager of ZooKeeper"
-	noStalls      = "has no effect: requests wait without polling, and those of closed " +
+	checksNames   = "has no effect: only ssl.quorum.hostnameVerification decides whether zebu " +
+		"checks the names in the certificates of members"
+	noTimers    = "has no effect: zebu forms batches without timers"
+	noCache     = "has no effect: zebu shares large responses automatically"
+	noPipeline  = "has no effect: it configures ZooKeeper's internal threads, queues and buffers"
+	noWatchPool = "has no effect: it configures a watch manager of ZooKeeper"
+	noStalls    = "has no effect: requests wait without polling, and those of closed " +
 		"connections are dropped"
 	noLatencyCheck = "not supported: to refuse requests that have waited too long, use " +
 		"throttled_op_wait_time"
@@ -114,6 +116,8 @@ var ignored = []keyDef{
 	{name: "clientCnxnSocket", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "ssl.allowReverseDnsLookup", scope: asProperty, note: noReverse, same: "false"},
 	{name: "ssl.quorum.allowReverseDnsLookup", scope: asProperty, note: noReverse, same: "false"},
+	{name: "fips-mode", scope: asProperty, note: checksNames, same: "false"},
+	{name: "zebu.ssl.quorum.strictNames", scope: zebuKey, note: checksNames, same: "true"},
 	{name: "ssl.sslProvider", scope: asProperty, note: "has no effect: zebu always uses Go's TLS"},
 	{name: "ssl.x509.", scope: asProperty, note: "not supported: the identity of a client is the subject of its certificate, as in ZooKeeper's releases"},
 	{name: "ssl.", scope: asProperty, note: "not supported: no TLS setting of this name has an effect"},

@@ -30,7 +30,7 @@ func (c *Config) Property(name string) (value string, ok bool) {
 var restrictionPrefixes = []string{
 	"enforce.auth.", "sessionRequireClientSASLAuth", "allowSaslFailedClients", "authProvider.",
 	"DigestAuthenticationProvider.enabled", "ensembleAuthName", "sasl.serverconfig", "kerberos.",
-	"security.", "requireKerberosConfig", "java.security.auth.login.config", "ssl.", "fips-mode",
+	"security.", "requireKerberosConfig", "java.security.auth.login.config", "ssl.",
 	"admin.enableServer", "admin.serverAddress", "admin.snapshot.", "admin.restore.",
 	"admin.forceHttps", "admin.needClientAuth", "audit.enable", "enforceQuota",
 	"zebu.", "etcd.", revocationProperty, protocolsProperty,

@@ -132,13 +132,6 @@ func (l *loader) checkSecureQuorum() {
 	if set, ok := c.props["zookeeper."+supplier]; ok && c.QuorumTLS() {
 		l.fail(set.Source, supplier, set.Value, "zebu cannot load Java classes: remove the key")
 	}
-	checksNames := t.HostnameVerification && t.ClientHostnameVerification
-	checksAll := checksNames && t.ClientAuth == certs.Need
-	if c.StrictNames != nil && *c.StrictNames && !checksAll {
-		l.warnKey(Serious, "zebu.ssl.quorum.strictNames", "does not apply to all connections: "+
-			"that needs the defaults of ssl.quorum.hostnameVerification, "+
-			"clientHostnameVerification and clientAuth")
-	}
 }
 
 func (l *loader) checkSecureAdmin() {

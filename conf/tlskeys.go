@@ -39,7 +39,6 @@ const defaultDetection = 5 * time.Second
 var tlsKeys = join(
 	[]keyDef{
 		{name: "client.portUnification", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Client.PortUnification} }},
-		{name: "fips-mode", scope: asProperty, value: func(c *Config) value { return optionalBool{&c.FIPS} }},
 	},
 	linkKeys("ssl.", func(c *Config) *TLS { return &c.SSL }),
 	[]keyDef{
@@ -54,7 +53,6 @@ var tlsKeys = join(
 	linkKeys("ssl.quorum.", func(c *Config) *TLS { return &c.QuorumSSL }),
 	[]keyDef{
 		{name: "ssl.quorum.handshakeDetectionTimeoutMillis", scope: asProperty, value: func(c *Config) value { return millis(&c.QuorumSSL.DetectionTimeout, math.MinInt32) }},
-		{name: "zebu.ssl.quorum.strictNames", scope: zebuKey, value: func(c *Config) value { return optionalBool{&c.StrictNames} }},
 		{name: "admin.portUnification", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.PortUnification} }},
 		{name: "admin.forceHttps", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.ForceHTTPS} }},
 		{name: "admin.needClientAuth", scope: asProperty, value: func(c *Config) value { return propertyBool{&c.Admin.NeedClientAuth} }},
@@ -116,25 +114,6 @@ func keysOfStore(prefix string, s scope, of func(*Config) *certs.Store) []keyDef
 
 // storeTypes are the types of key stores in ZooKeeper.
 var storeTypes = []string{"", "JKS", "PEM", "PKCS12", "BCFKS"}
-
-// optionalBool is a boolean for which it matters whether it is configured.
-type optionalBool struct{ p **bool }
-
-func (v optionalBool) set(text string) error {
-	b := false
-	if err := (propertyBool{&b}).set(text); err != nil {
-		return err
-	}
-	*v.p = &b
-	return nil
-}
-
-func (v optionalBool) String() string {
-	if *v.p == nil {
-		return ""
-	}
-	return boolValue{*v.p}.String()
-}
 
 // clientAuthValue says whether clients need certificates.
 type clientAuthValue struct{ p *certs.ClientAuth }

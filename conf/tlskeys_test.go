@@ -45,9 +45,6 @@ metricsProvider.ssl.need.client.auth=false
 	}
 	assert.Equal(t, client, c.SSL, "client port")
 	assert.Equal(t, members, c.QuorumSSL, "links between servers")
-	if c.FIPS == nil || *c.FIPS {
-		t.Error("fips-mode=false was not read")
-	}
 	assert.Equal(t, certs.Want, c.Metrics.SSL.ClientAuth)
 	_, err := loadText(t, base+"ssl.clientAuth=maybe\n", Options{})
 	assert.Error(t, err, "ssl.clientAuth=maybe was accepted")

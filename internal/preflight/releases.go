@@ -190,7 +190,6 @@ var firstReleases = []struct {
 	{Since{"3.8.0"}, OnAccess, `metricsProvider.httpHost ssl.keyStore.passwordPath
 		ssl.trustStore.passwordPath ssl.quorum.keyStore.passwordPath
 		ssl.quorum.trustStore.passwordPath`},
-	{Since{"3.8.2"}, OnAccess, "fips-mode"},
 	{Since{"3.9.0"}, OnAccess, "admin.needClientAuth"},
 	{Since{"3.9.0"}, OnTuning, `serializeLastProcessedZxid.enabled admin.snapshot.enabled
 		admin.restore.enabled admin.rateLimiterIntervalInMS`},
