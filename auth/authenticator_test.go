@@ -245,6 +245,8 @@ func TestBadOptions(t *testing.T) {
 
 func TestPermit(t *testing.T) {
 	s := enabled(t, Options{})
+	s.must("root", addRole("everything", perm(authpb.READ, "\x00", "\x00"))...)
+	s.must("root", addUser("all", "pa", "everything")...)
 	key := func(k string) []byte { return []byte(k) }
 	s.must("root", &pb.LeaseGrantRequest{ID: 7, TTL: 10}, &pb.LeaseGrantRequest{ID: 8, TTL: 10},
 		&pb.PutRequest{Key: key("e"), Lease: 7})
@@ -275,6 +277,7 @@ func TestPermit(t *testing.T) {
 		{"r", &pb.WatchCreateRequest{Key: key("a"), RangeEnd: key("f")}, ""},
 		{"r", &pb.WatchCreateRequest{Key: key("x"), RangeEnd: key("\x00")}, denied},
 		{"r", &pb.WatchCreateRequest{}, denied},
+		{"all", &pb.WatchCreateRequest{RangeEnd: key("\x00")}, ""},
 		{"r", readOnly("a"), ""},
 		{"w", readOnly("a"), denied},
 		{"w", &pb.LeaseKeepAliveRequest{ID: 7}, ""},

@@ -47,14 +47,14 @@ var ownRestrictions = []string{
 // intendedRestriction returns the one of ownRestrictions that an unknown key is a likely
 // abbreviation of, or "".
 func intendedRestriction(key string) string {
-	switch key = strings.ToLower(key); {
-	case key == "ssl.crlfile":
+	switch strings.ToLower(key) {
+	case "ssl.crlfile":
 		return "zebu.ssl.crlFile"
-	case key == "ssl.quorum.crlfile":
+	case "ssl.quorum.crlfile":
 		return "zebu.ssl.quorum.crlFile"
-	case key == "etcd.cafile":
+	case "etcd.cafile":
 		return "etcd.trustedCAFile"
-	case key == "etcd.clientauth":
+	case "etcd.clientauth":
 		return "etcd.clientCertAuth"
 	}
 	return ""

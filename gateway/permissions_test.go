@@ -39,6 +39,14 @@ func TestDivergedMemberStillChecksPermissions(t *testing.T) {
 	assert.ErrorIs(t, err, rpctypes.ErrGRPCUserEmpty)
 	_, err = cluster.MemberList(metadata.AppendToOutgoingContext(ctx, "token", "u"), &pb.MemberListRequest{})
 	assert.NoError(t, err)
+	invalid := metadata.AppendToOutgoingContext(ctx, "token", "invalid")
+	_, err = cluster.MemberList(invalid, &pb.MemberListRequest{})
+	assert.ErrorIs(t, err, rpctypes.ErrGRPCInvalidAuthToken)
+
+	withoutUsers := struct{ gateway.Node }{node}
+	s = startInside(t, withoutUsers, gateway.Options{Authenticator: prefixAuth{}})
+	_, err = pb.NewClusterClient(s.dial(t)).MemberList(ctx, &pb.MemberListRequest{})
+	assert.Error(t, err)
 }
 
 // A caller without permission must not make the leader work.

@@ -208,6 +208,9 @@ type prefixAuth struct{ gateway.Authenticator }
 
 func (prefixAuth) Identify(ctx context.Context) (string, uint64, error) {
 	if v := metadata.ValueFromIncomingContext(ctx, "token"); len(v) > 0 {
+		if v[0] == "invalid" {
+			return "", 0, rpctypes.ErrGRPCInvalidAuthToken
+		}
 		return v[0], 7, nil
 	}
 	return "", 0, nil

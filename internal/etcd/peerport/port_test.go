@@ -145,6 +145,8 @@ func TestCertificates(t *testing.T) {
 		KeyFile:  filepath.Join(dir, "tls.key"),
 		Policy:   strict.options.Policy,
 	}, zap.NewNop()))(t)
+	lenient := newTLS(authority, "127.0.0.1", all)
+	lenient.options.SkipHostCheck = true
 	for name, c := range map[string]struct {
 		from, to *TLS
 		want     bool
@@ -152,6 +154,7 @@ func TestCertificates(t *testing.T) {
 		"the address of the connection": {local, local, true},
 		"the host of a member":          {listed, local, true},
 		"another host":                  {newTLS(authority, "other.example", all), local, false},
+		"another host, unchecked":       {newTLS(authority, "other.example", all), lenient, true},
 		"another authority":             {newTLS(foreign, "127.0.0.1", all), local, false},
 		"plain text":                    {nil, local, false},
 		"a server for another host":     {local, listed, false},

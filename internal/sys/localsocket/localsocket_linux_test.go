@@ -114,3 +114,9 @@ func TestDialExplainsWhoMayCall(t *testing.T) {
 	require.NoError(t, cmd.Wait())
 	assert.Contains(t, got.String(), "only root and the server's user")
 }
+
+func TestOnlyRootAndTheServersUserMayCall(t *testing.T) {
+	for caller, want := range map[int]bool{0: true, 1000: true, 1001: false} {
+		assert.Equal(t, want, mayCall(caller, 1000), "user %d", caller)
+	}
+}

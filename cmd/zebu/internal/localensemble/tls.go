@@ -82,7 +82,7 @@ etcd.keyFile=DIR/tls.key
 		text += "ssl.quorum.keyStore.location=DIR\nssl.quorum.trustStore.location=DIR\n"
 	}
 	if !l.standalone() {
-		text += "sslQuorum=true\nzebu.ssl.quorum.strictNames=true\n"
+		text += "sslQuorum=true\n"
 	}
 	return strings.ReplaceAll(text, "DIR", propertyValue(l.serverCerts(id)))
 }
