@@ -4,13 +4,6 @@ set -e
 # The data directory is not a file of the package, so the package manager never changes it.
 [ -e /var/lib/zebu ] || install -d -o zebu -g zebu -m 0750 /var/lib/zebu
 
-# Only a new installation gets zebu.admin.anonymous=owner; see preinstall.
-setting='^zebu\.admin\.anonymous=owner$'
-if [ -e /run/zebu-keeps-anonymous ] && grep -qs "$setting" /etc/zebu/zoo.cfg; then
-	sed -i "s/$setting/#&/" /etc/zebu/zoo.cfg
-fi
-rm -f /run/zebu-keeps-anonymous
-
 # The server is not restarted: an ensemble would lose its quorum if several machines were upgraded
 # at the same time.
 if [ -d /run/systemd/system ]; then

@@ -2,7 +2,6 @@ package packages
 
 import (
 	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -55,7 +54,7 @@ func TestChartTakesUsualValues(t *testing.T) {
 		`"team": "a"`, `"tier": "c"`, `"scraped": "true"`, `"prometheus.io/port": "7000"`,
 		`priorityClassName: "high"`, `serviceAccountName: "r-keeper"`, "kind: ServiceAccount",
 		`{"labelSelector":{"matchLabels":{`, `{"name":"GOMAXPROCS","value":"2"}`, `"name":"POD"`,
-		"mountPath: /more", "zebu.admin.anonymous=owner\n")
+		"mountPath: /more")
 	file := t.TempDir() + "/all.yaml"
 	write(t, file, text)
 	contains(t, run(t, "kubernetes-validate", "--strict", file), "passed for resource statefulset/")
@@ -112,17 +111,8 @@ func TestChartRejectsValuesWithoutEffect(t *testing.T) {
 	}
 }
 
-func TestChartRestrictsAdministratorsOnlyAtInstallation(t *testing.T) {
-	const setting = "zebu.admin.superOnly=true"
-	for values, want := range map[string]bool{
-		"backup: {claimName: b}":                true,
-		"config: {zebu.admin.superOnly: false}": false,
-		"config: {zebu.admin.anonymous: allow}": false,
-	} {
-		text, err := renderValues(t, values)
-		require.NoError(t, err, text)
-		assert.Equal(t, want, strings.Contains(text, setting), values)
-	}
-	upgrade := run(t, "helm", "template", "r", source+"/dist/helm/zebu", "--is-upgrade")
-	assert.NotContains(t, upgrade, setting)
+func TestChartKeepsServerDefaultsForAccess(t *testing.T) {
+	text, err := renderValues(t, "tls: {secretName: tls}")
+	require.NoError(t, err, text)
+	assert.NotRegexp(t, `zebu\.admin\.|strictNames`, text)
 }

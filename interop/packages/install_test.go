@@ -55,7 +55,6 @@ func testPackage(t *testing.T, older, newer, licenses string, install, remove []
 		unitFile, backupUnit+".service", backupUnit+"-follow.service")
 
 	checkManualLinks(t)
-	checkAnonymousSetting(t)
 
 	clientPort := port(t)
 	addr := "127.0.0.1:" + clientPort
@@ -97,21 +96,6 @@ func checkManualLinks(t *testing.T) {
 		}
 	}
 	assert.Greater(t, count, 100, "links in the manual")
-}
-
-// checkAnonymousSetting checks that a new installation has zebu.admin.anonymous=owner, and that an
-// upgrade does not add it when the package manager replaces a zoo.cfg that was never edited.
-func checkAnonymousSetting(t *testing.T) {
-	const setting = "\nzebu.admin.anonymous=owner"
-	packaged := read(t, configFile)
-	contains(t, packaged, setting)
-	defer write(t, configFile, packaged)
-
-	write(t, configFile, strings.Replace(packaged, setting, "", 1))
-	run(t, "sh", "../../dist/linux/preinstall.sh")
-	write(t, configFile, packaged)
-	run(t, "sh", "../../dist/linux/postinstall.sh")
-	assert.NotContains(t, read(t, configFile), setting, "an upgrade has added the setting")
 }
 
 // cleanUpMachine removes the package at the end of the test, and all that a removal keeps.

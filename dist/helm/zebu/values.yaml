@@ -35,7 +35,7 @@ config:
   initLimit: 10
   syncLimit: 5
   autopurge.purgeInterval: 1
-  4lw.commands.whitelist: srvr,ruok,mntr,conf,cons
+  4lw.commands.whitelist: srvr,ruok,mntr,conf
   admin.serverAddress: 127.0.0.1 # reach the console with "kubectl port-forward"
 
 # Java system properties that zoo.cfg cannot set, such as "-Djute.maxbuffer=4194304".

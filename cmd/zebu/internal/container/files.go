@@ -128,7 +128,6 @@ func (c *container) checkZooKeeper(file string) (*zooKeeper, error) {
 	}
 	if c.isRunScript {
 		z.checkChart()
-		z.denyAnonymous(existing)
 	}
 	z.refuseUnread()
 	return z, c.err()

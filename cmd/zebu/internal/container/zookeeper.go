@@ -79,10 +79,6 @@ func (c *container) describeZooKeeper(v volumes) *zooKeeper {
 		z.override("ZOO_CFG_EXTRA", line)
 	}
 	z.setDefaults()
-	if c.isRunScript && z.has("admin.serverPort") {
-		// Bitnami's chart always names this port. A change of the image must not open data there.
-		z.setDefault("zebu.admin.anonymous", "deny")
-	}
 	z.read["ZOO_NOEXEC"], z.read["ZOO_DATADIR_AUTOCREATE_DISABLE"] = true, true // by zkServer.sh
 	z.read["ZOO_HC_TIMEOUT"] = true                                             // by healthcheck.sh
 	z.ignore(forJava, "it applies only to Java. 'zebu server --help' describes zebu's log")

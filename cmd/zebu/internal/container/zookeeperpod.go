@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/conf"
-	"zebu/internal/client/roster"
 	"zebu/internal/files"
 )
 
@@ -47,18 +45,5 @@ func (z *zooKeeper) checkChart() {
 		z.failf(choice)
 	} else {
 		z.warnf(choice)
-	}
-}
-
-// denyAnonymous keeps a change of the image from opening the data to other pods. file is the
-// existing zoo.cfg, or nil. All of the user's settings take precedence over this variable.
-func (z *zooKeeper) denyAnonymous(file map[string]string) {
-	const name = "JAVA_TOOL_OPTIONS"
-	address := z.value("admin.serverAddress")
-	if file != nil {
-		address = file["admin.serverAddress"]
-	}
-	if !roster.IsLoopback(address) {
-		z.values[name] = "-D" + conf.AnonymousKey + "=deny " + z.values[name]
 	}
 }

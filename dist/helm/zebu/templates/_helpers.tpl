@@ -230,7 +230,6 @@ ssl.clientAuth={{ ternary "need" "none" .Values.tls.clientAuth }}
 sslQuorum=true
 ssl.quorum.keyStore.location=/tls
 ssl.quorum.trustStore.location=/tls
-zebu.ssl.quorum.strictNames=true
 {{- end }}
 {{- if .Values.etcd.enabled }}
 etcd.clientPort=2379
@@ -262,19 +261,6 @@ authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 {{- end }}
 {{- $_ := set $config $key $value }}
 {{- end }}
-{{- end }}
-{{- /* An existing release keeps the default of this key, on which its backup jobs may rely. */}}
-{{- $existing := (lookup "v1" "ConfigMap" .Release.Namespace (include "zebu.name" .)).data }}
-{{- $keepsDefault := and $existing (not (regexMatch "zebu.admin.anonymous=(owner|deny)" (get $existing "zoo.cfg"))) }}
-{{- if not (or $keepsDefault (hasKey $config "zebu.admin.anonymous")) }}
-zebu.admin.anonymous=owner
-{{- end }}
-{{- /* An upgrade keeps the administrators, and so do values that ask for anonymous access. */}}
-{{- $superOnly := .Release.IsInstall }}
-{{- with $existing }}{{ $superOnly = contains "zebu.admin.superOnly=true" (get . "zoo.cfg") }}{{ end }}
-{{- $wantsAnonymous := has (get $config "zebu.admin.anonymous") (list "auto" "allow") }}
-{{- if and $superOnly (not $wantsAnonymous) (not (hasKey $config "zebu.admin.superOnly")) }}
-zebu.admin.superOnly=true
 {{- end }}
 {{- $reserved := "^(server\\..*|dynamicConfigFile|dataDir|(c|secureC)lientPort.*|(reconfig|standalone)Enabled)$" }}
 {{- range $key, $value := $config }}
