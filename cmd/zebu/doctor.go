@@ -25,8 +25,10 @@ Settings that fail the checklist in docs/production.md, such as forceSync=no, ar
 notes. With --production, they are warnings.
 
 The command opens a session on each server, and reads the sizes and ACLs of nodes
-from one. It does not modify any node. It uses the four-letter words srvr, mntr,
-conf, cons and wchp, and reports the checks that it had to skip.
+from one. It does not modify any node. It uses the four-letter words srvr, mntr
+and conf. Clocks, clients and watched paths come from the AdminServers or the local
+socket: run the command on a server's host as root, or pass the credentials of super
+with --auth. It reports the checks that it had to skip.
 
 ` + serversHelp + `
 

@@ -26,9 +26,10 @@ func TestDoctor(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, 0, "does not allow conf, cons, mntr\n  Add these commands"},
+		{nil, 0, "does not allow conf, mntr\n  Add these commands"},
+		{nil, 0, "clock and connections per client not checked: it has no AdminServer"},
 		{nil, 0, "it has no AdminServer"},
-		{nil, 0, "Problems: 0. Warnings: 0. Notes: 4. Nodes examined: 4."},
+		{nil, 0, "Problems: 0. Warnings: 0. Notes: 5. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},
 		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 0, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
@@ -51,7 +52,7 @@ func TestDoctor(t *testing.T) {
 	var report doctor.Report
 	err := json.Unmarshal([]byte(out), &report)
 	require.NoError(t, err, "out: %s", out)
-	assert.Len(t, report.Findings, 4, "out: %s", out)
+	assert.Len(t, report.Findings, 5, "out: %s", out)
 }
 
 func TestDoctorAsksServerForItsSettings(t *testing.T) {

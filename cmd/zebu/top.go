@@ -33,10 +33,11 @@ With --once, it prints a traffic report and exits. Use it to find a flooding cli
 or a hot path, up to ten minutes later: each row shows its peak five-second rates
 and when they occurred.
 
-Traffic data comes from zebu's AdminServers, or from the local socket on a server's
-host. The other views also work with Apache ZooKeeper. View 1 needs the four-letter
-word srvr, and shows more if 4lw.commands.whitelist allows mntr and conf. View 2
-needs cons and dump, and view 5 needs wchp or wchc. Set NO_COLOR to disable colours.
+Views 2, 5 and 7 use the AdminServers, or the local socket on a server's host. Run
+the command there as root, or pass the credentials of super with --auth. All views
+except 7 also work with Apache ZooKeeper. View 1 needs the four-letter word srvr, and
+shows more if 4lw.commands.whitelist allows mntr and conf. Set NO_COLOR to disable
+colours.
 
 `
 

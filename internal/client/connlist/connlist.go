@@ -1,5 +1,6 @@
-// Package connlist finds out whose a session is. It uses the AdminServer's command connections,
-// which Apache ZooKeeper has too, and the events.
+// Package connlist describes the clients of a server: their connections, ephemeral znodes and
+// watches. It reads the responses of AdminServer commands and four-letter words, which Apache
+// ZooKeeper has too, and the events.
 package connlist
 
 import (
@@ -25,9 +26,15 @@ type Conn struct {
 	Timeout     int32  `json:"session_timeout"`
 	Established int64  `json:"established"` // Unix milliseconds
 	Requests    int64  `json:"packets_received"`
+	Queued      int64  `json:"outstanding_requests"`
+	LastOp      string `json:"last_operation"`
+	MaxLatency  int64  `json:"max_latency"` // milliseconds
 	Secure      bool   `json:"-"`
 	Server      string `json:"-"` // empty if it is standalone
 }
+
+// All returns the connections of both client ports.
+func (r *Response) All() []Conn { return slices.Concat(r.Plain, r.Secure) }
 
 // Table has the newest connection of each session.
 type Table map[proto.SessionID]Conn
@@ -41,7 +48,7 @@ func (t Table) Add(c Conn) {
 
 // AddResponse adds the connections of a server.
 func (t Table) AddResponse(server string, r *Response) {
-	for i, c := range slices.Concat(r.Plain, r.Secure) {
+	for i, c := range r.All() {
 		c.Server, c.Secure = server, i >= len(r.Plain)
 		t.Add(c)
 	}

@@ -230,14 +230,7 @@ func (t *Target) getJSON(ctx context.Context, url string, v any) error {
 func (t *Target) callJSON(ctx context.Context, method, url string, credentials bool, v any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, url, nil)
-	if err == nil && credentials {
-		err = t.addCredentials(req)
-	}
-	if err != nil {
-		return err
-	}
-	resp, err := t.roundTrip(req)
+	resp, err := t.call(ctx, method, url, credentials)
 	if err != nil {
 		return err
 	}
@@ -247,4 +240,18 @@ func (t *Target) callJSON(ctx context.Context, method, url string, credentials b
 		return fmt.Errorf("HTTP status %d: %w", resp.StatusCode, errOtherAnswer)
 	}
 	return nil
+}
+
+// call is like send, but the caller decides whether the URL may get the credentials.
+func (t *Target) call(
+	ctx context.Context, method, url string, credentials bool,
+) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
+	if err == nil && credentials {
+		err = t.addCredentials(req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.roundTrip(req)
 }

@@ -88,6 +88,7 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 	members := make([]Member, len(s.contacts))
 	for i, c := range s.contacts {
 		members[i] = c.Member
+		members[i].isApache = c.apache
 		for _, addr := range []string{c.Client, c.Admin, c.Etcd, c.Socket} {
 			if addr != "" {
 				t.trusted.Store(addr, true)

@@ -45,6 +45,8 @@ type Member struct {
 	// MayBeUp says that the client port has not answered, and that the reason may be this machine's
 	// network or a wrong address.
 	MayBeUp bool
+
+	isApache bool // its client port has answered as Apache ZooKeeper
 }
 
 // Name returns the member's name for messages.

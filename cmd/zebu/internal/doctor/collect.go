@@ -4,22 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
+	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
 )
 
-// maxListedWatches limits the use of wchp, which blocks writes on ZooKeeper while it runs.
+// maxListedWatches limits the listing of watches, which blocks writes on ZooKeeper.
 const maxListedWatches = 10_000
 
 // Collector reads the state of servers.
@@ -40,7 +39,7 @@ type Collector struct {
 func (c *Collector) Collect(ctx context.Context, state *State) {
 	var group sync.WaitGroup
 	for _, s := range state.Servers {
-		group.Go(func() { c.collectServer(ctx, s) })
+		group.Go(func() { c.collectServer(ctx, state, s) })
 	}
 	group.Go(func() { state.collectEvents(ctx) })
 	group.Wait()
@@ -56,28 +55,34 @@ func (c *Collector) Collect(ctx context.Context, state *State) {
 	}
 }
 
-func (c *Collector) collectServer(ctx context.Context, s *Server) {
+// These keys of a server's failures say which checks are missing.
+const (
+	clientChecks = "clock and connections per client"
+	watchChecks  = "watched paths"
+)
+
+func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) {
 	s.failures = map[string]error{}
 	s.metrics = fourletter.ParseMonitor(c.ask(ctx, s, "mntr"))
 	s.settings = fourletter.ParseConfig(c.ask(ctx, s, "conf"))
-	if watches := s.metric("watch_count"); watches > maxListedWatches {
-		s.failures["wchp"] = fmt.Errorf("listing %d watches would slow the server down", watches)
-	} else if watches >= maxWatchers {
-		s.watchers = parseWatchers(c.ask(ctx, s, "wchp"))
-	}
+	member := connect.MemberAt(state.Members, s.Addr)
+	s.collectWatches(ctx, state.Target, member)
 	before := time.Now()
 	session, err := c.connect(ctx, s.Addr)
 	after := time.Now()
-	connections := c.ask(ctx, s, "cons")
-	s.connections = parseConnections(connections)
+	conns := s.collectConnections(ctx, state.Target, member)
 	if err != nil {
 		s.failures["session"] = err
 		return
 	}
 	defer c.close(ctx, session)
-	// No command returns the time. But cons says when the server accepted this connection.
-	if at, ok := parseEstablished(connections, uint64(session.SessionID())); ok {
+	// No command returns the time. But the server says when it accepted this connection.
+	isOwn := func(c connlist.Conn) bool { return c.Session == int64(session.SessionID()) }
+	if i := slices.IndexFunc(conns, isOwn); i >= 0 {
+		at := time.UnixMilli(conns[i].Established)
 		s.clock = &clockOffset{at.Sub(after), at.Add(time.Millisecond).Sub(before)}
+	} else if s.failures[clientChecks] == nil {
+		s.failures["clock"] = errors.New("the server does not list this command's session")
 	}
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -97,6 +102,40 @@ func (c *Collector) collectServer(ctx context.Context, s *Server) {
 	if err != nil && !errors.Is(err, proto.ErrNoNode) { // ZooKeeper 3.4 has none
 		s.failures["/zookeeper/config"] = err
 	}
+}
+
+func (s *Server) collectWatches(ctx context.Context, t *connect.Target, m *connect.Member) {
+	switch n := s.metric("watch_count"); {
+	case n > maxListedWatches:
+		s.failures[watchChecks] = fmt.Errorf("listing %d watches would slow the server down", n)
+	case n >= maxWatchers:
+		if watches, err := t.Watches(ctx, m); err != nil {
+			s.failures[watchChecks] = err
+		} else {
+			s.watchers = watches.Sessions
+		}
+	}
+}
+
+func (s *Server) collectConnections(
+	ctx context.Context, t *connect.Target, m *connect.Member,
+) []connlist.Conn {
+	r, err := t.Connections(ctx, m)
+	if err != nil {
+		s.failures[clientChecks] = err
+		return nil
+	}
+	conns := r.All()
+	s.connections = countByAddress(conns)
+	return conns
+}
+
+func countByAddress(conns []connlist.Conn) map[string]int {
+	counts := map[string]int{}
+	for _, c := range conns {
+		counts[c.Client[:max(0, strings.LastIndex(c.Client, ":"))]]++
+	}
+	return counts
 }
 
 // ask returns the answer to a four-letter word, or records the error and returns "".
@@ -147,39 +186,4 @@ func (s *Server) metric(names ...string) int64 {
 		}
 	}
 	return 0
-}
-
-var connectionLine = regexp.MustCompile(`(?m)^ \S*/(\S+):\d+\[\w+\]\(`)
-
-// parseConnections counts the connections in an answer to cons.
-func parseConnections(answer string) map[string]int {
-	counts := map[string]int{}
-	for _, match := range connectionLine.FindAllStringSubmatch(answer, -1) {
-		counts[match[1]]++
-	}
-	return counts
-}
-
-// parseEstablished finds the start of a session's connection in an answer to cons.
-func parseEstablished(answer string, session uint64) (time.Time, bool) {
-	pattern := fmt.Sprintf(`sid=0x%x,.*\best=(\d+)`, session)
-	match := regexp.MustCompile(pattern).FindStringSubmatch(answer)
-	if match == nil {
-		return time.Time{}, false
-	}
-	millis, err := strconv.ParseInt(match[1], 10, 64)
-	return time.UnixMilli(millis), err == nil
-}
-
-// parseWatchers counts the sessions of each path in an answer to wchp.
-func parseWatchers(answer string) map[string]int {
-	counts, path := map[string]int{}, ""
-	for line := range strings.SplitSeq(answer, "\n") {
-		if strings.HasPrefix(line, "\t") {
-			counts[path]++
-		} else {
-			path = line
-		}
-	}
-	return counts
 }

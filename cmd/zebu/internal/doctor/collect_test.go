@@ -48,8 +48,12 @@ func TestCollect(t *testing.T) {
 	anonymous, limited, wrong := owner, owner, owner
 	anonymous.Auth, limited.MaxNodes, wrong.Auth = nil, 3, []connect.Auth{{Scheme: "none", Credentials: "x"}}
 	for id := 1; id <= 2; id++ {
+		addr := e.Member(id).Addr()
+		target, err := (&connect.Options{Servers: []string{addr}, Only: true, Timeout: time.Minute}).Target()
+		require.NoError(t, err)
+		members := target.Find(t.Context())
 		collect := func(c Collector) *State {
-			state := &State{Named: 1, Servers: []*Server{{Addr: e.Member(id).Addr()}}}
+			state := &State{Named: 1, Servers: []*Server{{Addr: addr}}, Members: members, Target: target}
 			c.Collect(t.Context(), state)
 			return state
 		}

@@ -24,7 +24,7 @@ import (
 type State struct {
 	Servers []*Server // those that serve clients
 	Named   int       // number of servers that were asked
-	// Members are all servers that were found, and Target connects to them. Both may be nil.
+	// Members are all servers that were found, and Target connects to them.
 	Members []connect.Member
 	Target  *connect.Target
 	// Problems and Warnings are those of 'zebu status'.
@@ -66,8 +66,8 @@ type Server struct {
 	isVendorBuild     bool
 	metrics, settings fourletter.Values
 	members           *quorum.Config
-	connections       map[string]int // the key is the client's IP address
-	watchers          map[string]int // the key is a path
+	connections       map[string]int               // the key is the client's IP address
+	watchers          map[string][]proto.SessionID // the key is a path
 	clock             *clockOffset
 	rootIsOpen        bool // any client can change the ACL of /
 	keeperFlags       proto.KeeperFlags

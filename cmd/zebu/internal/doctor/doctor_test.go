@@ -15,6 +15,7 @@ import (
 
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
+	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
 	"zebu/quorum"
@@ -49,7 +50,7 @@ func healthy(t *testing.T) *State {
 			clock:       &clockOffset{},
 			metrics:     fourletter.ParseMonitor(recorded(t, string(mode)+"/mntr")),
 			settings:    fourletter.ParseConfig(recorded(t, string(mode)+"/conf")),
-			connections: parseConnections(recorded(t, "cons")),
+			connections: countByAddress(connlist.ParseCons(recorded(t, "cons")).All()),
 		})
 	}
 	return state
@@ -125,7 +126,7 @@ func TestMetricsAndSettings(t *testing.T) {
 }
 
 func TestServerState(t *testing.T) {
-	watchers := parseWatchers(recorded(t, "wchp") + "/hot\n" + strings.Repeat("\t0x1\n", 1000))
+	watchers := connlist.ParseWatches(recorded(t, "wchp") + "/hot\n" + strings.Repeat("\t0x1\n", 1000)).Sessions
 	for _, c := range []struct {
 		change func(*Server)
 		rule   rule
@@ -158,6 +159,14 @@ func TestNodes(t *testing.T) {
 	requireFinding(t, state, manyChildren, "30000 children")
 	requireFinding(t, state, unknownScheme, "ldap")
 	requireFinding(t, state, kafkaFound, "at / ")
+}
+
+func TestOwnNodesAreNoFindings(t *testing.T) {
+	state := healthy(t)
+	for _, path := range []string{"/zookeeper/orders", "/zookeeper/sessions"} {
+		state.tree.add(node{path: path, acl: []proto.ACL{{ID: proto.ID{Scheme: "super"}}}})
+	}
+	assert.Empty(t, Check(state))
 }
 
 func TestCountersNearTheirEnd(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/preflight"
 	"zebu/proto"
@@ -69,9 +70,10 @@ var (
 		"Add --config with a server's zoo.cfg, to see what zebu would " +
 			"do differently."}
 	notAllowed = rule{Note, "skipped",
-		"Add these commands to 4lw.commands.whitelist: mntr for disks and limits, conf for " +
-			"settings, cons for clocks and clients, and wchp for watched paths."}
-	notRead = rule{Note, "skipped", "Some checks are incomplete. For a slow server raise " +
+		"Add these commands to 4lw.commands.whitelist: mntr for disks, limits and watches, and " +
+			"conf for settings."}
+	clientsUnseen = rule{Note, "skipped", connect.AccessAdvice}
+	notRead       = rule{Note, "skipped", "Some checks are incomplete. For a slow server raise " +
 		"--timeout, and for a refused session check --auth and maxClientCnxns."}
 	notNamed     = rule{Note, "skipped", "Specify all servers of the ensemble."}
 	treeTooLarge = rule{Note, "skipped", "Raise --max-nodes to examine all nodes."}
@@ -311,7 +313,10 @@ func (all *findings) checkCoverage(state *State) {
 	for _, s := range state.Servers {
 		var refused []string
 		for _, what := range slices.Sorted(maps.Keys(s.failures)) {
-			if err := s.failures[what]; errors.Is(err, fourletter.ErrNotAllowed) {
+			err := s.failures[what]
+			if denied, ok := errors.AsType[*connect.AccessError](err); ok {
+				all.add(clientsUnseen, "%s: %s not checked: %s", s.Addr, what, denied.Reason)
+			} else if errors.Is(err, fourletter.ErrNotAllowed) {
 				refused = append(refused, what)
 			} else {
 				all.add(notRead, "%s: %s: %v", s.Addr, what, err)

@@ -36,9 +36,6 @@ var crashes = rule{Note, "crashes",
 
 // collectEvents reads the recent events of the members that record any.
 func (state *State) collectEvents(ctx context.Context) {
-	if state.Target == nil {
-		return
-	}
 	q := incident.Query{Since: time.Now().Add(-recentEvent)}
 	sources := timeline.Members(state.Target, state.Members)
 	lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}

@@ -28,7 +28,7 @@ var (
 	lagging = rule{Warning, "lag",
 		"Its clients read stale data. Check this server's disk, CPU and network."}
 	highLoad = rule{Warning, "load",
-		"Find the busiest clients with the cons command. If writes are slow, check the fsync " +
+		"Find the busiest clients with 'zebu top'. If writes are slow, check the fsync " +
 			"times first."}
 	elections = rule{Note, "elections",
 		"If you did not restart a server at that time, look for slow fsyncs, pauses and network " +
@@ -155,7 +155,7 @@ func (all *findings) checkCertificates(s *Server) {
 
 func (all *findings) checkWatches(s *Server) {
 	for _, path := range slices.Sorted(maps.Keys(s.watchers)) {
-		if n := s.watchers[path]; n >= maxWatchers {
+		if n := len(s.watchers[path]); n >= maxWatchers {
 			all.add(manyWatchers, "%d sessions on %s watch %s", n, s.Addr, path)
 		}
 	}

@@ -45,6 +45,9 @@ var (
 	kafkaFound     = rule{Note, "kafka", kafkaHint}
 )
 
+// ownNodes are written only by zebu, which protects them with the scheme super.
+var ownNodes = []string{orders.Path, "/zookeeper/sessions"}
+
 // tree is the result of reading the nodes.
 type tree struct {
 	nodes      int
@@ -141,7 +144,7 @@ func (t *tree) add(n node) {
 	t.findings.checkCounters(&n)
 	for _, entry := range n.acl {
 		known := []string{"world", "digest", "ip", "sasl", "x509"}
-		if !slices.Contains(known, entry.ID.Scheme) && n.path != orders.Path {
+		if !slices.Contains(known, entry.ID.Scheme) && !slices.Contains(ownNodes, n.path) {
 			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path,
 				entry.ID.Scheme)
 		}

@@ -19,10 +19,10 @@ import (
 // that did not respond.
 func (c *Command) findOwner(ctx context.Context, session string) *connlist.Owner {
 	members := c.all
-	responses, errs := make([]connlist.Response, len(members)), make([]error, len(members))
+	responses, errs := make([]*connlist.Response, len(members)), make([]error, len(members))
 	var group sync.WaitGroup
 	for i := range members {
-		group.Go(func() { errs[i] = c.listConns(ctx, &members[i], &responses[i]) })
+		group.Go(func() { responses[i], errs[i] = c.listConns(ctx, &members[i]) })
 	}
 	events, _ := timeline.Writers(ctx, timeline.Members(c.Target, members))
 	group.Wait()
@@ -32,7 +32,9 @@ func (c *Command) findOwner(ctx context.Context, session string) *connlist.Owner
 		if m.ID != proto.NoServer && len(members) > 1 {
 			server = incident.ServerName(m.ID)
 		}
-		conns.AddResponse(server, &responses[i])
+		if errs[i] == nil {
+			conns.AddResponse(server, responses[i])
+		}
 	}
 	id, _ := strconv.ParseUint(session, 0, 64) // no session has the id 0
 	owner := conns.Owner(proto.SessionID(id), events)
@@ -44,12 +46,10 @@ func (c *Command) findOwner(ctx context.Context, session string) *connlist.Owner
 	return &owner
 }
 
-func (c *Command) listConns(ctx context.Context, m *connect.Member, r *connlist.Response) error {
-	if m.AdminURL() == "" || m.Silent != "" {
-		return errors.New(cmp.Or(m.Silent, m.NoAdmin))
+// listConns does not wait again for a member that has not responded.
+func (c *Command) listConns(ctx context.Context, m *connect.Member) (*connlist.Response, error) {
+	if m.Silent != "" || (m.Failure != "" && m.AdminURL() == "") {
+		return nil, errors.New(cmp.Or(m.Silent, m.NoAdmin))
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Target.Timeout)
-	defer cancel()
-	_, err := c.send(ctx, m.CommandsURL("")+"/connections", nil, r)
-	return err
+	return c.Target.Connections(ctx, m)
 }

@@ -2,7 +2,6 @@ package top
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,7 +12,6 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/client"
-	"zebu/internal/client/fourletter"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/traffic"
 )
@@ -44,7 +42,8 @@ func NewOptions(
 	return Options{
 		Interval: interval,
 		Query:    s.sample,
-		Ask:      s.ask,
+		Member:   s.member,
+		Target:   t,
 		Connect:  s.connect,
 		Traffic:  s.traffic,
 		Order:    traffic.ByLoad,
@@ -59,7 +58,7 @@ type source struct {
 	find   func(context.Context) []connect.Member
 
 	mu        sync.Mutex
-	members   []connect.Member // for the traffic
+	members   []connect.Member // from the latest search
 	foundAt   time.Time
 	isFinding bool
 }
@@ -124,19 +123,15 @@ func noteOnOthers(members []connect.Member) string {
 	return "the other members are unknown: " + why
 }
 
-func (s *source) ask(ctx context.Context, addr, word string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
-	defer cancel()
-	text, err := fourletter.AskWith(ctx, s.Dial, addr, word)
-	switch {
-	case errors.Is(err, fourletter.ErrNoAnswer) && text != "": // an empty list is an empty line
-	case errors.Is(err, fourletter.ErrNotAllowed):
-		return "", fmt.Errorf("%s on %s: %w", word, addr, err)
-	case err != nil:
-		return "", fmt.Errorf("%s on %s: %s",
-			word, addr, connect.FailureReason(err, s.Timeout))
+// member looks for the members again if this one has no AdminServer, for the next reload.
+func (s *source) member(ctx context.Context, addr string) *connect.Member {
+	s.mu.Lock()
+	m := connect.MemberAt(s.members, addr)
+	s.mu.Unlock()
+	if m.AdminURL() == "" {
+		s.findAgain(context.WithoutCancel(ctx))
 	}
-	return text, nil
+	return m
 }
 
 func (s *source) connect(ctx context.Context) (*client.Client, error) {

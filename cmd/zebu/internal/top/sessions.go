@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/gdamore/tcell/v2"
 
-	"zebu/internal/client/fourletter"
+	"zebu/internal/client/connlist"
 	"zebu/internal/sys/nodename"
+	"zebu/proto"
 )
 
 // sessionsView shows the sessions of the selected server, the busiest first. It does not repeat its
@@ -18,10 +18,11 @@ import (
 type sessionsView struct {
 	ensemble *ensembleView
 	tasks    *tasks
+	addr     string // empty until the sessions are requested
 	loading  bool
 
-	conns            []fourletter.Values
-	ephemerals       map[string][]string // the key is a session id
+	conns            []connlist.Conn
+	ephemerals       *connlist.Ephemerals
 	consErr, dumpErr error
 	selected         cursor
 }
@@ -31,23 +32,28 @@ func (v *sessionsView) start(t *tasks) {
 	if len(v.ensemble.last.Servers) == 0 {
 		return
 	}
-	v.loading = true
 	server := v.ensemble.last.Servers[v.ensemble.selected]
-	addr := server.Address
+	v.addr, v.loading = server.Address, true
 	t.group.Go(func() {
-		cons, consErr := t.Ask(t.ctx, addr, "cons")
-		dump, dumpErr := "", errManyEphemerals
-		if mayDump(&server) {
-			dump, dumpErr = t.Ask(t.ctx, addr, "dump")
+		m := t.Member(t.ctx, server.Address)
+		var conns []connlist.Conn
+		var ephemerals *connlist.Ephemerals
+		dumpErr := errManyEphemerals
+		r, consErr := t.Target.Connections(t.ctx, m)
+		if consErr == nil {
+			conns = sessionsOf(r)
+		}
+		if len(conns) > 0 && mayDump(&server) {
+			ephemerals, dumpErr = t.Target.Ephemerals(t.ctx, m)
 		}
 		t.update(func() {
-			v.conns, v.ephemerals = parseCons(cons), parseEphemerals(dump)
+			v.conns, v.ephemerals = conns, ephemerals
 			v.loading, v.consErr, v.dumpErr = false, consErr, dumpErr
 		})
 	})
 }
 
-var errManyEphemerals = errors.New("listing all ephemeral znodes would slow the server down; " +
+var errManyEphemerals = errors.New("that would slow the server down; " +
 	"use the console, or 'zebu end-session --dry-run'")
 
 // mayDump reports whether dump is cheap enough. It blocks writes while it copies all ephemerals.
@@ -58,39 +64,13 @@ func mayDump(s *Server) bool {
 	return s.Summary == nil || s.Summary.Nodes <= 100_000
 }
 
-// parseCons parses lines like " /10.0.0.1:4711[1](queued=0,recved=9,sid=0x1,…)". The address gets
-// the key "client".
-func parseCons(text string) (conns []fourletter.Values) {
-	for line := range strings.Lines(text) {
-		client, fields, _ := strings.Cut(strings.Trim(line, " /)\r\n"), "(")
-		conn := fourletter.Values{"client": client[:max(0, strings.LastIndex(client, "["))]}
-		for field := range strings.SplitSeq(fields, ",") {
-			key, value, _ := strings.Cut(field, "=")
-			conn[key] = value
-		}
-		if conn["sid"] != "" {
-			conns = append(conns, conn)
-		}
-	}
-	slices.SortStableFunc(conns, func(a, b fourletter.Values) int {
-		x, _ := a.Int("recved")
-		y, _ := b.Int("recved")
-		return cmp.Compare(y, x)
+// sessionsOf returns the connections that have a session, the busiest first.
+func sessionsOf(r *connlist.Response) []connlist.Conn {
+	conns := slices.DeleteFunc(r.All(), func(c connlist.Conn) bool { return c.Session == 0 })
+	slices.SortStableFunc(conns, func(a, b connlist.Conn) int {
+		return cmp.Compare(b.Requests, a.Requests)
 	})
 	return conns
-}
-
-// parseEphemerals returns the paths in an answer to dump by session id.
-func parseEphemerals(text string) map[string][]string {
-	paths, session := map[string][]string{}, ""
-	for line := range strings.SplitSeq(text, "\n") {
-		if !strings.HasPrefix(line, "\t/") {
-			session = strings.TrimSuffix(line, ":")
-		} else if strings.HasPrefix(session, "0x") {
-			paths[session] = append(paths[session], line[1:])
-		}
-	}
-	return paths
 }
 
 func (*sessionsView) help() string { return "↑↓ session   r reload" }
@@ -108,15 +88,14 @@ func (v *sessionsView) render(c *canvas) {
 	case v.loading:
 		c.line(dim, "Waiting for the server…")
 		return
-	case v.ephemerals == nil:
+	case v.addr == "":
 		c.line(dim, "Press r to load the sessions.")
 		return
 	case v.consErr != nil:
-		c.line(bad, v.consErr.Error())
+		c.errorLines(fmt.Errorf("cannot list the sessions on %s: %w", v.addr, v.consErr))
 		return
 	}
-	addr := v.ensemble.last.Servers[v.ensemble.selected].Address
-	c.line(bold, fmt.Sprintf("Sessions on %s: %d", addr, len(v.conns)))
+	c.line(bold, fmt.Sprintf("Sessions on %s: %d", v.addr, len(v.conns)))
 	if len(v.conns) == 0 {
 		return
 	}
@@ -125,17 +104,18 @@ func (v *sessionsView) render(c *canvas) {
 	for _, s := range v.conns[from:to] {
 		rows = append(rows,
 			row{plain, []string{
-				s["sid"], s["client"], s["recved"], s["queued"], s["lop"], s["maxlat"], s["to"],
+				proto.SessionID(s.Session).String(), s.Client, fmt.Sprint(s.Requests),
+				fmt.Sprint(s.Queued), s.LastOp, fmt.Sprint(s.MaxLatency), fmt.Sprint(s.Timeout),
 			}})
 	}
 	c.table([]string{"SESSION", "CLIENT", "REQUESTS", "QUEUED", "LAST", "MAX MS", "TIMEOUT"},
 		rows, int(v.selected)-from)
 	c.y++
 	if v.dumpErr != nil {
-		c.line(dim, v.dumpErr.Error())
+		c.errorLines(fmt.Errorf("cannot list the ephemeral znodes: %w", v.dumpErr))
 		return
 	}
-	paths := v.ephemerals[v.conns[v.selected]["sid"]]
+	paths := v.ephemerals.Paths[proto.SessionID(v.conns[v.selected].Session)]
 	c.line(bold, fmt.Sprintf("Ephemeral znodes: %d", len(paths)))
 	for _, path := range paths[:min(len(paths), c.freeLines())] {
 		c.line(plain, "  "+nodename.Decode(path))

@@ -1,5 +1,5 @@
-// Package top implements the screens of 'zebu top'. Except for the traffic, it uses only the client
-// ports, so it works with zebu and with Apache ZooKeeper.
+// Package top implements the screens of 'zebu top'. Except for the traffic, they work with zebu and
+// with Apache ZooKeeper.
 //
 // One goroutine owns all state and draws. Other goroutines ask the servers, and send it functions
 // that update the state.
@@ -13,6 +13,7 @@ import (
 
 	"github.com/gdamore/tcell/v2"
 
+	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/traffic"
@@ -23,8 +24,9 @@ type Options struct {
 	Interval time.Duration // time between two queries
 	// Query returns the state of the servers. There is at least one, and their order never changes.
 	Query func(context.Context) Sample
-	// Ask sends a four-letter word to a server.
-	Ask func(ctx context.Context, addr, word string) (string, error)
+	// Member returns the server with this client port, and Target lists its clients.
+	Member func(ctx context.Context, addr string) *connect.Member
+	Target *connect.Target
 	// Connect opens a session for the views of znodes and changes.
 	Connect func(context.Context) (*client.Client, error)
 	// Traffic returns who and what is busiest. Its error is a [TrafficError].

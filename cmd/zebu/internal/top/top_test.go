@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/traffic"
 	"zebu/proto"
@@ -55,8 +56,9 @@ func TestSmallScreens(t *testing.T) {
 		ensemble,
 		&sessionsView{
 			ensemble:   ensemble,
-			conns:      parseCons(" /[::1]:1[1](sid=0x1)\n"),
-			ephemerals: parseEphemerals("0x1:\n\t/a\n"),
+			addr:       "a",
+			conns:      connlist.ParseCons(" /[::1]:1[1](sid=0x1)\n").All(),
+			ephemerals: connlist.ParseDump("0x1:\n\t/a\n"),
 		},
 		&znodesView{node: &node{data: make([]byte, 500), children: names}, matches: names, selected: 2},
 		&changesView{rows: []row{{plain, names}}},

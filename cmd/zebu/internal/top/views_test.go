@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -86,9 +87,9 @@ func TestTopWithDefaultWhitelist(t *testing.T) {
 	s := startTop(t, tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr(tooltest.ApacheVersion, "follower", "0x100000002"))),
 		tooltest.FakeServer(t, tooltest.Full(tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x100000009"))), tooltest.FakeServer(t, tooltest.NotServing))
 	s.Await(t, `(?s)follower +0x100000002 +7 .*leader .*is looking.*add mntr`)
-	s.sendKeys(t, "2", "cons on .*whitelist")
+	s.sendKeys(t, "2", `(?s)cannot list the sessions.*ZooKeeper.*--auth`)
 	s.sendKeys(t, "5", "Press r")
-	s.sendKeys(t, "r", "add wchp or wchc")
+	s.sendKeys(t, "r", `(?s)cannot list the watches.*--auth`)
 	s.sendKeys(t, "6", "--etcd-endpoint")
 	s.sendKeys(t, "7", "AdminServer|Apache ZooKeeper")
 }
@@ -131,7 +132,11 @@ func TestTopWatchesWithOnlyWchc(t *testing.T) {
 }
 
 func TestTopWithZebu(t *testing.T) {
-	useTop(t, zebutest.StartEnsemble(t, 3).Leader().ConnectString())
+	var settings []string
+	if runtime.GOOS == "linux" { // the local socket replaces cons, dump and wchp
+		settings = []string{"4lw.commands.whitelist=mntr,conf"}
+	}
+	useTop(t, zebutest.StartEnsemble(t, 3, settings...).Leader().ConnectString())
 }
 
 func TestTopWithApache(t *testing.T) {

@@ -2,7 +2,6 @@ package top
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/gdamore/tcell/v2"
-
-	"zebu/internal/client/fourletter"
 )
 
 // maxListedWatches is the number of watches that are listed without asking the user. ZooKeeper
@@ -61,32 +58,17 @@ func (v *watchesView) load() {
 	})
 }
 
-func askWatches(t *tasks, addr string) ([]watch, error) {
-	for _, word := range []string{"wchp", "wchc"} {
-		text, err := t.Ask(t.ctx, addr, word)
-		if !errors.Is(err, fourletter.ErrNotAllowed) {
-			return parseWatches(text), err
+func askWatches(t *tasks, addr string) (watches []watch, _ error) {
+	r, err := t.Target.Watches(t.ctx, t.Member(t.ctx, addr))
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the watches on %s: %w", addr, err)
+	}
+	for path, sessions := range r.Sessions {
+		for _, id := range sessions {
+			watches = append(watches, watch{path, id.String()})
 		}
 	}
-	return nil, fmt.Errorf("add wchp or wchc to 4lw.commands.whitelist on %s", addr)
-}
-
-// parseWatches parses an answer to wchp or wchc. The first indents sessions below each path, and
-// the second indents paths below each session.
-func parseWatches(text string) (watches []watch) {
-	var heading string
-	for line := range strings.Lines(text) {
-		item, indented := strings.CutPrefix(strings.TrimRight(line, "\r\n"), "\t")
-		switch {
-		case !indented:
-			heading = item
-		case strings.HasPrefix(item, "/"):
-			watches = append(watches, watch{item, heading})
-		default:
-			watches = append(watches, watch{heading, item})
-		}
-	}
-	return watches
+	return watches, nil
 }
 
 func (v *watchesView) updateGroups() {
