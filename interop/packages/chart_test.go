@@ -26,7 +26,8 @@ func TestChartIsValid(t *testing.T) {
 		write(t, file, render(t, values))
 		contains(t, read(t, file), `image: "zebu:`+version(t)+`"`)
 		contains(t, run(t, "kubernetes-validate", "--strict", file),
-			"passed for resource statefulset/", "passed for resource poddisruptionbudget/")
+			"passed for resource statefulset/", "passed for resource poddisruptionbudget/",
+			"passed for resource networkpolicy/")
 	}
 }
 

@@ -115,4 +115,10 @@ func TestChartKeepsServerDefaultsForAccess(t *testing.T) {
 	text, err := renderValues(t, "tls: {secretName: tls}")
 	require.NoError(t, err, text)
 	assert.NotRegexp(t, `zebu\.admin\.|strictNames`, text)
+	contains(t, text, "4lw.commands.whitelist=srvr,ruok,mntr,conf\n")
+
+	// "helm upgrade --reuse-values" replaces the defaults with those of the installed chart.
+	text, err = renderValues(t, `{networkPolicy: null, config: {4lw.commands.whitelist: "srvr,ruok,mntr,conf,cons"}}`)
+	require.NoError(t, err, text)
+	contains(t, text, "4lw.commands.whitelist=srvr,ruok,mntr,conf\n", "kind: NetworkPolicy")
 }

@@ -92,7 +92,8 @@ func newCluster(t *testing.T, values string, replicas int) *cluster {
 }
 
 func (cl *cluster) render(replicas int, bootstrap bool) {
-	text := render(cl.t, fmt.Sprintf("%s,replicas=%d,bootstrap=%t", cl.values, replicas, bootstrap))
+	values := fmt.Sprintf("%s,replicas=%d,bootstrap=%t", cl.values, replicas, bootstrap)
+	text := render(cl.t, values+",networkPolicy.otherPorts=open")
 	cl.objects = map[string]object{}
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object

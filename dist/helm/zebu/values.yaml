@@ -59,6 +59,16 @@ tls:
   secretName: "" # an existing secret with tls.crt, tls.key and ca.crt
   clientAuth: true # clients need certificates
 
+# A NetworkPolicy that lets only members reach the ports between the servers.
+networkPolicy:
+  enabled: true
+  # Servers outside the release, such as observers. These are entries of "from" in a NetworkPolicy,
+  # such as {ipBlock: {cidr: 10.0.0.7/32}}.
+  extraMembers: []
+  # "open" lets everyone reach all other ports, regardless of your own policies. "closed" leaves
+  # them to your policies. By default, the chart looks for those, and fails if it cannot tell.
+  otherPorts: ""
+
 storage:
   size: 8Gi
   className: "" # "-" means no class

@@ -247,6 +247,10 @@ etcd.clientCertAuth=true
 authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
 {{- end }}
 {{- $config := deepCopy (.Values.config | default dict) }}
+{{- /* "helm upgrade --reuse-values" keeps this former default, whose cons shows all sessions. */}}
+{{- if eq (get $config "4lw.commands.whitelist" | toString) "srvr,ruok,mntr,conf,cons" }}
+{{- $_ := set $config "4lw.commands.whitelist" "srvr,ruok,mntr,conf" }}
+{{- end }}
 {{- /* The backup job reads from the AdminServers, so they listen on the network. */}}
 {{- if (.Values.backup).claimName }}
 {{- $_ := unset $config "admin.serverAddress" }}
