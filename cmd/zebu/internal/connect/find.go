@@ -69,7 +69,6 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 		group.Go(func() { s.contacts[i] = s.identify(ctx, n) })
 	}
 	group.Wait()
-	prefersAdmin := s.prefersAdmin()
 	s.chooseEnsemble(ctx)
 	balancers := s.removeBalancers(ctx)
 	s.removeRepeated(ctx)
@@ -81,7 +80,7 @@ func (t *Target) find(ctx context.Context, admins bool) []Member {
 		s.fallBackOn(ctx, balancers[0])
 	}
 	if admins {
-		s.chooseSockets(ctx, prefersAdmin)
+		s.chooseSockets(ctx)
 	}
 	s.judgeFailures()
 	t.noAdminCerts.Store(!slices.ContainsFunc(s.contacts, (*contact).mayAskForCert))

@@ -119,16 +119,24 @@ func (s *search) identifyBySocket(ctx context.Context, c *contact) {
 	}
 }
 
-// chooseSockets decides which members are asked at their sockets. With prefersAdmin, only those
-// without an AdminServer are.
-func (s *search) chooseSockets(ctx context.Context, prefersAdmin bool) {
+// chooseSockets decides which members are asked at their sockets. If the user has passed an
+// identity, only those without an AdminServer are. Certificates and etcd users do not count,
+// because they are usually for the client ports.
+func (s *search) chooseSockets(ctx context.Context) {
 	var group sync.WaitGroup
 	for _, c := range s.contacts {
 		group.Go(func() {
-			if prefersAdmin && c.Admin != "" {
+			switch {
+			case s.identity != Auth{} && c.Admin != "":
 				c.Socket = ""
-			} else if c.nearby && !c.Named {
+			case !c.nearby:
+			case !c.Named:
 				s.locateSocket(ctx, c)
+			case c.Admin != "" && c.Socket == "":
+				// The user may have named a tunnel to another machine's server.
+				if r := s.locateSocket(ctx, c); r != nil && !s.hasAdminServer(ctx, r, c.Admin) {
+					c.Socket = ""
+				}
 			}
 			c.explainNoSocket()
 		})
@@ -136,13 +144,24 @@ func (s *search) chooseSockets(ctx context.Context, prefersAdmin bool) {
 	group.Wait()
 }
 
-func (s *search) locateSocket(ctx context.Context, c *contact) {
+func (s *search) locateSocket(ctx context.Context, c *contact) *roster.Roster {
 	secure := c.locate(cmp.Or(c.line.SecureClient, c.line.SecureEtcd))
 	if addr := cmp.Or(c.Client, withoutScheme(c.Etcd)); addr != "" {
-		s.trySocket(ctx, c, addr, true)
-	} else if secure != "" && c.line.Heard {
-		s.trySocket(ctx, c, secure, false)
+		return s.trySocket(ctx, c, addr, true)
 	}
+	if secure != "" && c.line.Heard {
+		return s.trySocket(ctx, c, secure, false)
+	}
+	return nil
+}
+
+// hasAdminServer reports whether the local server that has sent a roster listens at a local URL.
+func (s *search) hasAdminServer(ctx context.Context, r *roster.Roster, url string) bool {
+	self, named := r.Member(r.Self), withoutScheme(url)
+	return slices.ContainsFunc([]string{self.Admin, self.SecureAdmin}, func(own string) bool {
+		return portOf(own) == portOf(named) &&
+			(roster.IsWildcard(hostOf(own)) || s.isSameHost(ctx, hostOf(own), hostOf(named)))
+	})
 }
 
 func (c *contact) explainNoSocket() {
@@ -153,14 +172,6 @@ func (c *contact) explainNoSocket() {
 	case !c.nearby && c.line.Heard && c.line.Announced:
 		c.NoAdmin += ", or run this command on its host"
 	}
-}
-
-// prefersAdmin reports whether the user has named an AdminServer, or an identity for one.
-// Certificates and etcd users do not count, because they are usually for the client ports. The
-// contacts must have only their named addresses yet.
-func (s *search) prefersAdmin() bool {
-	isAdmin := func(c *contact) bool { return c.Admin != "" }
-	return s.identity != Auth{} || slices.ContainsFunc(s.contacts, isAdmin)
 }
 
 func withoutScheme(url string) string { return url[strings.LastIndex(url, "/")+1:] }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -65,4 +66,22 @@ func TestSocketOfEtcdNeedsNoCertificate(t *testing.T) {
 	m := byDefault.Find(t.Context())[0]
 	assert.Equal(t, "local://"+addr, m.Socket)
 	assert.Equal(t, port.URL, m.Etcd)
+}
+
+// TestNamedAdminServerIsAskedAtItsSocket also names a tunnel to another machine's server, which has
+// the same client port as the local one.
+func TestNamedAdminServerIsAskedAtItsSocket(t *testing.T) {
+	addr := tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr("3.9.5-zebu", "standalone", "0x1")))
+	r, secrets := new(roster.Roster), new(atomic.Int64)
+	own, tunnel := adminServer(t, 0, r, secrets), adminServer(t, 0, r, secrets)
+	ports := roster.Ports{Client: addr, Admin: withoutScheme(own)}
+	r.Members = []roster.Member{{Announced: true, Ports: ports}}
+	serveSocket(t, addr, ports)
+	socket := func(url string, auth ...string) string {
+		o := Options{Servers: []string{"http://" + withoutScheme(url)}, Auth: auth}
+		return newTarget(t, o).Find(t.Context())[0].Socket
+	}
+	assert.Equal(t, "local://"+addr, socket(own))
+	assert.Empty(t, socket(own, "digest:a:b"))
+	assert.Empty(t, socket(tunnel))
 }
