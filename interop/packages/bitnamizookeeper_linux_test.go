@@ -96,7 +96,7 @@ func TestBitnamiAdminServerGivesNoData(t *testing.T) {
 	r.apply()
 	admin := "http://" + podHost(0) + ":8080"
 	r.job.await("curl", "-fsS", admin+"/commands/ruok")
-	r.job.await("sh", "-c", "zebu backup "+admin+" /tmp/anonymous 2>&1 | grep 'is deny'")
+	r.job.await("sh", "-c", "zebu backup "+admin+" /tmp/anonymous 2>&1 | grep 'needs an administrator'")
 }
 
 func TestBitnamiZooKeeperGrows(t *testing.T) {

@@ -326,7 +326,7 @@ func TestChartRestoresBackup(t *testing.T) {
 		t.Errorf("the job has kept %v, want two backups", got)
 	}
 	contains(t, k.job.shell("! zebu backup https://"+pod.host+":8080 /tmp/anonymous "+
-		"--cacert /tls/ca.crt --cert /tls 2>&1"), "certificate of super")
+		"--cacert /tls/ca.crt --cert /tls 2>&1"), "needs an administrator")
 	pod.shell("zebu cli delete /kept")
 
 	k.render(3, false)
