@@ -174,7 +174,7 @@ func (f *Facts) howToAdminister() string {
 	case f.AuthLevel > Anonymous:
 		text += ". The ACL of / counts only with " + conf.SuperOnlyKey + "=false"
 	}
-	return text + ". On the server's Linux host, use sudo, the client port's address and no --auth"
+	return text + ". On the server's Linux host, run zebu's commands with sudo and no --auth"
 }
 
 // checkHost refuses a web page whose name has been pointed at this machine (DNS rebinding). Such a
