@@ -33,7 +33,7 @@ func (r *Reader) ReadChildren(c *Client, req *requests.Request) *ChildrenReply {
 		return nil
 	}
 	n := r.State.Tree.Lookup(body.Path)
-	if n == nil || !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+	if n == nil || !r.mayRead(c, n) {
 		return nil
 	}
 	children := r.State.Tree.ChildList(n)

@@ -66,3 +66,34 @@ func TestReadsNeedTheirPermission(t *testing.T) {
 		assert.Equal(t, mayRead, children != nil, "a long list, with permissions %05b", granted)
 	}
 }
+
+func TestRestoredWatchesReportOnlyReadableNodesAndDeletions(t *testing.T) {
+	guarded, gone := []string{"/p/guarded"}, []string{"/p/gone"}
+	for granted := range proto.PermAll + 1 {
+		for kind, lists := range map[proto.EventType]proto.SetWatches2{
+			proto.EventNodeDataChanged:     {DataWatches: guarded},
+			proto.EventNodeCreated:         {ExistWatches: guarded},
+			proto.EventNodeChildrenChanged: {ChildWatches: guarded},
+			proto.EventNodeDeleted:         {DataWatches: gone},
+		} {
+			for _, op := range []proto.OpCode{proto.OpSetWatches, proto.OpSetWatches2} {
+				r, c := newGuardedReader(t, granted)
+				var want []byte
+				watches := 0
+				switch {
+				case kind == proto.EventNodeDeleted:
+					want = requests.AppendEvent(nil, kind, gone[0], -1)
+				case granted&proto.PermRead != 0:
+					want = requests.AppendEvent(nil, kind, guarded[0], -1)
+				default:
+					watches = 1
+				}
+				const replySize = 20
+				sent, _ := r.Read(c, &requests.Request{Op: op, Body: lists.Append(nil)}, nil)
+				assert.Equal(t, string(want), string(sent[:len(sent)-replySize]),
+					"%v, event %d with permissions %05b", op, kind, granted)
+				assert.Equal(t, watches, r.Watches.Count(c.ID), "watches")
+			}
+		}
+	}
+}

@@ -153,6 +153,11 @@ func (r *Reader) Read(c *Client, req *requests.Request, dst []byte) ([]byte, Eff
 	return dst, effect
 }
 
+// mayRead reports whether c has READ permission on n.
+func (r *Reader) mayRead(c *Client, n *znode.Node) bool {
+	return r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs)
+}
+
 // fail returns the Effect of a read that has failed with code.
 func fail(code proto.ErrCode) Effect { return Effect{Err: code} }
 
@@ -214,7 +219,7 @@ func (r *Reader) readNode(
 		return dst, effect
 	}
 	skipsACL := op == proto.OpExists && r.Options.SkipExistsACL
-	if !skipsACL && !r.State.Tree.Permits(r.State.Tree.ACL(n), proto.PermRead, c.IDs) {
+	if !skipsACL && !r.mayRead(c, n) {
 		return dst, fail(proto.ErrNoAuth)
 	}
 	switch op {
