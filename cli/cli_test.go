@@ -126,10 +126,10 @@ func TestCommands(t *testing.T) {
 		{"config", "config", "", "", 0},
 		{"reconfig", "reconfig -add 3=h:1:2;3", "", "KeeperErrorCode = ", ExitFailed},
 		{"reconfig: mixed", "reconfig -add 3=h:1:2;3 -members x", "", "cannot be used together", ExitUsage},
-		{"watch event", "get -w /app\nset /app x\nremovewatches /app", "root\n\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeDataChanged path:/app zxid: 9", "No such watcher for /app", ExitFailed},
-		{"addWatch", "addWatch /app\nset /app/a x\nremovewatches /app -r", "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeDataChanged path:/app/a zxid: 9\n" +
+		{"watch event", "get -w /app\nset /app x\nremovewatches /app", "root\n\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeDataChanged path:/app zxid: 10", "No such watcher for /app", ExitFailed},
+		{"addWatch", "addWatch /app\nset /app/a x\nremovewatches /app -r", "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeDataChanged path:/app/a zxid: 10\n" +
 			"\nWATCHER::\n\nWatchedEvent state:SyncConnected type:PersistentWatchRemoved path:/app zxid: -1", "", 0},
-		{"addWatch -m", "addWatch -m persistent /app\nset /app/a x\ncreate /app/n", "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeChildrenChanged path:/app zxid: 10", "", 0},
+		{"addWatch -m", "addWatch -m persistent /app\nset /app/a x\ncreate /app/n", "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeChildrenChanged path:/app zxid: 11", "", 0},
 		{"addWatch: mode", "addWatch -m nope /app", "", "Usage: addWatch", ExitUsage},
 		{"printwatches", "printwatches\nprintwatches off\nget -w /app\nset /app x\nprintwatches", "printwatches is on\nroot\nprintwatches is off", "", 0},
 		{"history", "ls /\nhistory\nredo 0\nredo 9\nredo x", `\[app, zookeeper\]\n0 - ls /\n1 - history\n\[app, zookeeper\]`, "Command index out of range", ExitUsage},

@@ -127,7 +127,7 @@ func TestAuditLogOfLostConnections(t *testing.T) {
 	r.Conn.Close()
 	wait.Until(t, "the connection is gone", func() bool { return s.Server().Connections == 0 })
 	close(block)
-	wait.Until(t, "the writes are done", func() bool { return s.Server().Zxid == 4 })
+	wait.Until(t, "the writes are done", func() bool { return s.Server().Zxid == 5 })
 	require.NoError(t, stop())
 	if n := s.env.Metrics.StaleReplies.Count(); n != 3 {
 		t.Errorf("%d stale replies, want those of the 3 writes", n)

@@ -32,8 +32,8 @@ func TestThrottledOpsKeepOrder(t *testing.T) {
 	wait.Until(t, "time passes", func() bool { return s.env.Now() > start+20 })
 	close(block)
 	for _, want := range []proto.ReplyHeader{
-		{Xid: 1, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 2, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: proto.XidPing, Zxid: 1},
-		{Xid: 3, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 4, Zxid: 1, Err: proto.ErrThrottledOp}, {Xid: 5, Zxid: 2},
+		{Xid: 1, Zxid: 2, Err: proto.ErrThrottledOp}, {Xid: 2, Zxid: 2, Err: proto.ErrThrottledOp}, {Xid: proto.XidPing, Zxid: 2},
+		{Xid: 3, Zxid: 2, Err: proto.ErrThrottledOp}, {Xid: 4, Zxid: 2, Err: proto.ErrThrottledOp}, {Xid: 5, Zxid: 3},
 	} {
 		hdr, _ := r.Reply()
 		assert.Equal(t, want, hdr)

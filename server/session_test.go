@@ -31,8 +31,7 @@ func TestResumingASession(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	first := zktest.Dial(t, s)
 	resp := first.Connect(10_000)
-	pw := session.Password(resp.SessionID)
-	require.Equal(t, pw[:], resp.Passwd)
+	derived := session.Password(resp.SessionID)
 	require.EqualValues(t, 10_000, resp.Timeout)
 	require.False(t, resp.ReadOnly)
 	first.Must(1, proto.OpCreate, zktest.Create("/e", proto.Ephemeral))
@@ -44,6 +43,7 @@ func TestResumingASession(t *testing.T) {
 		passwd []byte
 	}{
 		"wrong password": {resp.SessionID, none},
+		"derived one":    {resp.SessionID, derived[:]},
 		"short password": {resp.SessionID, resp.Passwd[:15]},
 		"no password":    {resp.SessionID, nil},
 		"unknown id":     {resp.SessionID + 1, resp.Passwd},

@@ -15,8 +15,8 @@ const PasswordLen = 16
 // passwordSalt is the constant that ZooKeeper combines with the session id (superSecret).
 const passwordSalt = 0xB3415C00
 
-// Password returns the password of a session: the first 16 bytes of java.util.Random seeded with
-// the salted id (docs/protocol/sessions.md#session-id-and-password).
+// Password returns the derived password of a session: the first 16 bytes of java.util.Random seeded
+// with the salted id (docs/protocol/sessions.md#session-id-and-password).
 //
 // The password depends only on the id. It is the same on every server, including those of Apache
 // ZooKeeper, so a client can resume its session on any of them. It is not a secret. It only
@@ -36,8 +36,8 @@ func Password(id proto.SessionID) [PasswordLen]byte {
 	return p
 }
 
-// CheckPassword reports whether passwd is the password of the session. It compares in constant
-// time.
+// CheckPassword reports whether passwd is the derived password of the session. It compares in
+// constant time.
 func CheckPassword(id proto.SessionID, passwd []byte) bool {
 	want := Password(id)
 	return subtle.ConstantTimeCompare(want[:], passwd) == 1
@@ -52,7 +52,10 @@ var errServerID = errors.New("server id out of range for session ids")
 // IDs generates session ids (docs/protocol/sessions.md#session-id-and-password). The highest byte
 // is the lowest byte of the server id. The next 40 bits are the low bits of the start time, and the
 // last 16 bits are a counter.
-type IDs struct{ next proto.SessionID }
+type IDs struct {
+	next   proto.SessionID
+	marked uint64 // the next marked id, without the mark
+}
 
 // NewIDs returns a generator for a server that starts at wallClock, in milliseconds since the Unix
 // epoch. A standalone server has server id 1. The server id must not be negative, and with
@@ -69,7 +72,8 @@ func NewIDs(server proto.ServerID, wallClock proto.Millis, extendedTypes bool) (
 			server, extendedMark, errServerID)
 	}
 	seed := uint64(wallClock) << 24 >> 8
-	return &IDs{next: proto.SessionID(uint64(server)<<56 | seed)}, nil
+	first := uint64(server) << 56
+	return &IDs{next: proto.SessionID(first | seed), marked: first | seed>>8}, nil
 }
 
 // Next returns a new id. It never returns 0, with which clients request a new session, or the owner
@@ -81,6 +85,14 @@ func (ids *IDs) Next() proto.SessionID {
 	id := ids.next
 	ids.next++
 	return id
+}
+
+// NextMarked is [IDs.Next] for a session whose password is computed from key. The mark follows the
+// server id, and takes its 8 bits from the counter, which carries over into the time.
+func (ids *IDs) NextMarked(key Key) proto.SessionID {
+	id := ids.marked&^(0xFF<<48) | uint64(key.mark)<<48
+	ids.marked++
+	return proto.SessionID(id)
 }
 
 // Negotiate returns the timeout for a client that has requested one: the nearest value between lo

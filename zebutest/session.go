@@ -19,6 +19,9 @@ import (
 // closeTimeout limits one attempt to close a session.
 const closeTimeout = 10 * time.Second
 
+// anyScheme has an identity in each scheme that enforce.auth.schemes can require.
+var anyScheme = []proto.ID{{Scheme: "sasl"}, {Scheme: "digest"}, {Scheme: "x509"}, {Scheme: "ip"}}
+
 // expire ends a session, and waits until all active servers have applied that.
 //
 // It takes the session over, as a client that reconnects does, and closes it. The real client
@@ -39,13 +42,13 @@ func (g *group) expire(id int64) error {
 				continue
 			}
 			existed = true
-			c, err := s.inner.DialLocal(unusedAddress(), nil)
+			c, err := s.inner.DialLocal(unusedAddress(), anyScheme)
 			if err != nil {
 				refused = fmt.Errorf("a free connection to %s is needed: %w", s.name, err)
 				continue
 			}
 			tried = true
-			if err := closeSession(c, proto.SessionID(id)); err != nil {
+			if err := closeSession(c, s.inner, proto.SessionID(id)); err != nil {
 				return false, fmt.Errorf("close session %#x on %s: %w", uint64(id), s.name, err)
 			}
 			return false, fmt.Errorf("%s still has session %#x", s.name, uint64(id))
@@ -85,12 +88,13 @@ func unusedAddress() netip.AddrPort {
 
 // closeSession makes one attempt to close a session, and closes c. The caller checks whether it has
 // succeeded.
-func closeSession(c net.Conn, id proto.SessionID) error {
+func closeSession(c net.Conn, s *server.Server, id proto.SessionID) error {
 	defer c.Close()
 	if err := c.SetDeadline(time.Now().Add(closeTimeout)); err != nil {
 		return err
 	}
-	password := session.Password(id)
+	var password [session.PasswordLen]byte
+	s.ReadState(func(r *replica.Replica) { password = r.SessionPassword(id) })
 	connect := proto.ConnectRequest{Timeout: math.MaxInt32, SessionID: id, Passwd: password[:]}
 	if err := exchange(c, connect.Append(nil)); err != nil {
 		return err

@@ -188,7 +188,7 @@ func (p *Planner) planSetACL(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode
 	node.aversion = version
 	node.acl = p.o.t.acls.clone(p.acl)
 	p.o.put(r.Path, &node)
-	t := proto.SetACLTxn{Path: r.Path, ACL: p.acl, Version: version}
+	t := proto.SetACLTxn{Path: r.Path, ACL: p.storedACL(r.Path, p.acl), Version: version}
 	return t.Append(dst), op, proto.OK
 }
 

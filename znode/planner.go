@@ -40,6 +40,7 @@ type Planner struct {
 
 	ensemble       Ensemble // without a Config on a standalone server
 	proposedConfig *quorum.Config
+	sessionKeys    string // see [Planner.SessionKeys]
 
 	// truncated is set if planClose has omitted the list of paths. The transaction then gets no
 	// digest either, because a reader that expects a list would decode the digest as one.
@@ -53,13 +54,14 @@ type Planner struct {
 
 // NewPlanner returns a planner for t without outstanding transactions.
 func NewPlanner(t *Tree) *Planner {
-	return &Planner{o: outstanding{
+	o := outstanding{
 		t:       t,
 		records: newRecordTable(),
 		created: map[proto.SessionID]*record{},
 		owners:  plannedOwners{added: map[proto.SessionID]int{}},
 		closes:  plannedCloses{sessions: map[proto.SessionID]bool{}},
-	}}
+	}
+	return &Planner{o: o, sessionKeys: t.SessionKeys()}
 }
 
 // Applied reports that the tree has applied all transactions up to z.
@@ -71,9 +73,9 @@ const typeOffset = 28 // offset of the type in an encoded proto.TxnHeader
 // it appends an error transaction (docs/protocol/client.md#writes). If a multi fails, it appends a
 // multi that changes nothing.
 //
-// Besides clients' writes, Plan accepts createSession, closeSession and deleteContainer from the
-// server itself, and reconfig on a leader ([Planner.SetEnsemble]). All other types fail with
-// ErrUnimplemented.
+// Besides clients' writes, Plan accepts createSession, closeSession, deleteContainer and
+// [OpSessionKeys] from the server itself, and reconfig on a leader ([Planner.SetEnsemble]). All
+// other types fail with ErrUnimplemented.
 //
 // The paths in a closeSession transaction can take up to [maxClosePaths] bytes. Code that reads
 // logs or proposals must therefore not apply the client's packet limit to them.
@@ -121,6 +123,8 @@ func (p *Planner) plan(
 		return dst, op, err
 	case proto.OpSetACL:
 		return p.planSetACL(dst, d)
+	case OpSessionKeys:
+		return p.planSessionKeys(dst, d)
 	case proto.OpDeleteContainer:
 		return p.planDeleteContainer(dst, d)
 	case proto.OpEtcd:

@@ -285,8 +285,9 @@ func (t *Tree) Stat(n *Node, st *proto.Stat) {
 	}
 }
 
-// ACL returns n's access control list. The list never changes, and the caller must not modify it.
-func (t *Tree) ACL(n *Node) []proto.ACL { return t.acls.entries[n.acl].list }
+// ACL returns n's access control list, without session keys. The list never changes, and the caller
+// must not modify it.
+func (t *Tree) ACL(n *Node) []proto.ACL { return WithoutSessionKeys(t.acls.entries[n.acl].list) }
 
 // Descendants returns the number of nodes below n, as getAllChildrenNumber reports it
 // (docs/protocol/client.md#reads). It visits all of them, unless n is the root.

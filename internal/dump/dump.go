@@ -6,6 +6,7 @@ package dump
 import (
 	"zebu/internal/client"
 	"zebu/proto"
+	"zebu/znode"
 )
 
 // Format says how the content of a file is printed.
@@ -20,7 +21,7 @@ const timeLayout = "2006-01-02T15:04:05.000Z"
 // aclStrings formats an ACL as ZooKeeper's shell does: scheme:id:cdrwa.
 func aclStrings(acl []proto.ACL) []string {
 	var out []string
-	for _, a := range acl {
+	for _, a := range znode.WithoutSessionKeys(acl) {
 		out = append(out, a.ID.Scheme+":"+a.ID.ID+":"+client.PermLetters(a.Perms))
 	}
 	return out

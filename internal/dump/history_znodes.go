@@ -87,7 +87,11 @@ func (r *historyReader) appendZnodeChange(
 		c.Type, c.Cause, c.automatic = "delete", "empty container or expired TTL", true
 	case "reconfig":
 		c.Type, c.Cause = "setData", "reconfig"
-	case "setData", "setACL":
+	case "setACL":
+		if session == 0 { // the leader has changed the session keys, which are hidden
+			return changes
+		}
+	case "setData":
 	default:
 		return changes
 	}

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"crypto/rand"
 	"path/filepath"
 	"slices"
 
@@ -63,6 +64,8 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		id = cfg.Quorum.ServerID
 	}
 	return replica.Options{
+		KeySeed:           keySeed(cfg),
+		DerivedPasswords:  cfg.Session.DerivedPasswords,
 		Audit:             cfg.Audit,
 		ServerID:          id,
 		LocalSessions:     cfg.Distributed() && cfg.Quorum.LocalSessions,
@@ -102,6 +105,15 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 			X509:              slices.Contains(cfg.Auth.Schemes, "x509"),
 		},
 	}
+}
+
+// keySeed returns a seed for the keys of session passwords, or "" for 'zebu etcd' without
+// a client port.
+func keySeed(cfg *conf.Config) string {
+	if cfg.Etcd.Member && !cfg.Client.Addr.IsSet() && !cfg.Client.SecureAddr.IsSet() {
+		return ""
+	}
+	return rand.Text()
 }
 
 // VersionDir returns the subdirectory of a data directory that contains the files

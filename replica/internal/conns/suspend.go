@@ -163,7 +163,7 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 		case c.isClaiming():
 			// The claim has not committed, so repeat the handshake: the new leader has not
 			// validated the session, and does not know which server owns it.
-			deferred = append(deferred, Handshake{c, c.awaitingLeader[0].at})
+			deferred = append(deferred, Handshake{Conn: c, At: c.awaitingLeader[0].at})
 			c.submitted = c.completed
 			x.detach(c)
 		case len(c.awaitingLeader) > 0:
