@@ -303,6 +303,27 @@ func TestNoDigestACLWithoutDigest(t *testing.T) {
 	}
 }
 
+func TestResumedSessionIsNotClosedBeforeTheLogin(t *testing.T) {
+	cfg := saslConfig(t)
+	cfg.Auth.Enforce, cfg.Auth.EnforceSchemes = true, []string{"sasl"}
+	s, _ := startServer(t, cfg)
+	session := zktest.Dial(t, s).Connect(30_000)
+	resume := func() *zktest.Client {
+		c := zktest.Dial(t, s)
+		resp, _ := c.Resume(session.SessionID, session.Passwd, 0)
+		require.Equal(t, session.SessionID, resp.SessionID, "the resumed session")
+		return c
+	}
+	stranger := resume()
+	code, _ := stranger.Call(1, proto.OpCloseSession, nil)
+	assert.Equal(t, proto.ErrSessionClosedRequireSASL, code)
+	stranger.Closed()
+
+	owner := resume()
+	require.Equal(t, proto.OK, loginWithPassword(owner, "bob", "builder"))
+	owner.Must(1, proto.OpCloseSession, nil)
+}
+
 func TestEnforcedAuthIsCheckedFirst(t *testing.T) {
 	cfg := saslConfig(t)
 	cfg.Auth.Enforce, cfg.Auth.EnforceSchemes = true, []string{"sasl", "digest"}

@@ -64,7 +64,7 @@ func (c *conn) addIDs(ids []proto.ID) {
 }
 
 // allowedWithoutAuth reports whether a request is allowed before the client has authenticated as
-// enforce.auth requires.
-func allowedWithoutAuth(op proto.OpCode) bool {
-	return op == proto.OpAuth || op == proto.OpSASL || op == proto.OpCloseSession
+// enforce.auth requires. It may only close a session that this connection has opened.
+func (c *conn) allowedWithoutAuth(op proto.OpCode) bool {
+	return op == proto.OpCloseSession && *c.requested == 0
 }
