@@ -104,13 +104,14 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, body []byte) {
 }
 
 // checkWatchesReset checks the events before the reply to setWatches, which has the state s at z.
-// As in ZooKeeper, there is none for a node that was created and deleted meanwhile.
+// As in ZooKeeper, there is none for a node that was created and deleted meanwhile, or for one that
+// the client may not read.
 func (c *checker) checkWatchesReset(cl *client, s *state, z proto.Zxid) {
 	var want []proto.WatcherEvent
 	for key, watch := range cl.watches {
 		ev := proto.WatcherEvent{State: proto.StateSyncConnected, Path: c.w.path(key)}
 		switch n := &s.nodes[key]; {
-		case !watch.set:
+		case !watch.set, n.exists && !n.acl.permits(cl.user, proto.PermRead):
 			continue
 		case key == c.w.root() && n.stat.Pzxid > cl.last:
 			ev.Type = proto.EventNodeChildrenChanged

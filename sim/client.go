@@ -246,10 +246,13 @@ func (c *client) resetSession() {
 // must refuse.
 func (c *client) password() []byte {
 	p := append([]byte(nil), c.passwd...)
-	if c.session == 0 || c.onlySafeRequests || c.idle || !c.w.chance(8) {
+	if c.session == 0 || c.onlySafeRequests || c.idle || !c.w.chance(8) || c.mayHaveLostKey() {
 		return p
 	}
 	c.sentWrongPassword = true
+	if derived := session.Password(c.session); session.IsMarked(c.session) && c.w.chance(2) {
+		return derived[:]
+	}
 	switch c.w.intn(4) {
 	case 0:
 		return nil
@@ -309,11 +312,11 @@ func (c *client) handleConnectResponse(frame []byte) {
 		return
 	}
 	id := cmp.Or(c.session, r.SessionID)
-	passwd := session.Password(id)
+	passwd := c.wantedPassword(id, r.Passwd)
 	want := proto.ConnectResponse{
 		Timeout:     negotiate(c.timeout()),
 		SessionID:   id,
-		Passwd:      passwd[:],
+		Passwd:      passwd,
 		HasReadOnly: true,
 	}
 	if !bytes.Equal(frame, want.Append(nil)) {

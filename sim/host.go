@@ -259,6 +259,8 @@ func (h *Host) start() {
 func (h *Host) replicaOptions() replica.Options {
 	return replica.Options{
 		ServerID:          h.id,
+		KeySeed:           h.keySeed(),
+		DerivedPasswords:  h.derivesPasswords(),
 		QuorumSync:        h.w.o.QuorumSync,
 		Tick:              h.w.o.Tick,
 		MinSessionTimeout: minSessionTimeout,

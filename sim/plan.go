@@ -240,6 +240,7 @@ func randomOptions(r random) Options {
 	o.drawSwitches(r)
 	o.slowestDisk = Time(r.oneOf(0, 0, 0, 300, 3000)) * Millisecond
 	o.slowestLink = Time(r.oneOf(0, 0, 0, 200, 2000)) * Millisecond
+	o.passwords = passwordKind(r.intn(3))
 	return o
 }
 

@@ -28,6 +28,7 @@ var switches = []struct {
 	{"observer masters", func(o *Options) bool { return o.ObserverMasters }},
 	{"read-only mode", func(o *Options) bool { return o.ReadOnly }},
 	{"local sessions", func(o *Options) bool { return o.LocalSessions }},
+	{"secret passwords", func(o *Options) bool { return o.passwords != derivedPasswords }},
 	{"syncs by a quorum", func(o *Options) bool { return o.QuorumSync }},
 	{"synchronisation from the log", func(o *Options) bool { return o.LogSync }},
 	{"forced snapshots", func(o *Options) bool { return o.SnapSync }},

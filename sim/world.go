@@ -52,6 +52,7 @@ type Options struct {
 	minSilence  proto.Millis // zebu.electionTimeout
 	priorities  uint64       // two bits for each server: its zebu.leaderPriority
 	earlyCommit uint64       // bit n: server n has zebu.earlyCommit=true
+	passwords   passwordKind // of sessions
 	allEtcd     bool         // the servers are started with etcd's flags, as by "zebu etcd"
 	keepsVoters bool         // reconfigurations leave the first three voters alone, so disks may be lost
 	calmThink   Time         // the least time between a client's requests, away from faults
