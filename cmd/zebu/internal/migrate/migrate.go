@@ -221,6 +221,7 @@ func (j *job) replace(ctx context.Context, p *plan, l lock) error {
 		return j.printNextSteps(ctx, p)
 	}
 	j.printFailure(ctx, failure)
+	j.printRollbackNotes(p)
 	ctx = context.WithoutCancel(ctx)
 	j.Wait = max(j.Wait, DefaultWait) // Java takes longer to start
 	if err := j.toZooKeeper(ctx, p, noLock); err != nil {
@@ -240,9 +241,7 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 		return err
 	}
 	j.print(nil, p.OldUnit+" will run ZooKeeper again, with the current data.\n")
-	for _, note := range p.rollbackNotes() {
-		j.print(ui.Object{"note": note}, terminal.Line(note)+".\n")
-	}
+	j.printRollbackNotes(p)
 	if j.DryRun {
 		return nil
 	}
@@ -274,6 +273,12 @@ func (j *job) undo(ctx context.Context, p *plan) error {
 		return fmt.Errorf("zebu also failed: %w\n%s", err, retryAdvice)
 	}
 	return errors.New("the rollback to ZooKeeper failed. zebu is serving again")
+}
+
+func (j *job) printRollbackNotes(p *plan) {
+	for _, note := range p.rollbackNotes() {
+		j.print(ui.Object{"note": note}, terminal.Line(note)+".\n")
+	}
 }
 
 func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error) {

@@ -17,6 +17,7 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
+	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/dev/level"
 	"zebu/internal/sys/ui"
 	"zebu/proto"
@@ -272,6 +273,20 @@ func TestUndoRefusals(t *testing.T) {
 	m.append("/data/version-2/etcdBegun", "")
 	m.expect(undo, "convert the data")
 	m.requireOnly(zebu)
+}
+
+func TestUndoAnnouncesThatSessionsWithSecretPasswordsExpire(t *testing.T) {
+	for id, isAnnounced := range map[proto.SessionID]bool{0x1a2 << 48: false, 0x17a << 48: true} {
+		m := newSimulated(t)
+		m.expect(Options{}, "zebu is serving")
+		data := timetraveltest.New(t)
+		data.Txn(id, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
+		log, err := os.ReadFile(data.Path + "/version-2/log.1")
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(m.root+"/data/version-2/log.1", log, 0o600))
+		out := m.migrate(t.Context(), Options{Undo: true, DryRun: true})
+		assert.Equal(t, isAnnounced, strings.Contains(out, "derivedPasswords=true"), out)
+	}
 }
 
 func TestEditedOptionsAreKept(t *testing.T) {

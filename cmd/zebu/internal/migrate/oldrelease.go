@@ -157,6 +157,12 @@ func (p *plan) checkRelease(c *conf.Config) error {
 	return p.checkDataFor34(c)
 }
 
+// passwordsNote is printed even with that setting, because only the operator knows whether every
+// member has been restarted with it.
+const passwordsNote = "ZooKeeper will expire the sessions that were opened after the migration, " +
+	"unless all members have first been restarted with zebu.session.derivedPasswords=true. See " +
+	"docs/replace-zookeeper.md#rolling-back"
+
 // rollbackNotes returns what ZooKeeper will not take over from zebu.
 func (p *plan) rollbackNotes() (notes []string) {
 	if p.hasEditedOptions() {
@@ -168,6 +174,10 @@ func (p *plan) rollbackNotes() (notes []string) {
 			if s.Effect == preflight.OnAccess && s.Source.File == p.Config {
 				notes = append(notes, s.String())
 			}
+		}
+		snapshots, logs := dataFiles(c.DataDir, "snapshot."), dataFiles(c.DataLogDir, "log.")
+		if dump.HasSecretPasswords(snapshots, logs) {
+			notes = append(notes, passwordsNote)
 		}
 	}
 	return notes

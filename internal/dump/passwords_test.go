@@ -1,0 +1,34 @@
+package dump
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"zebu/internal/data/timetravel/timetraveltest"
+	"zebu/internal/dev/must"
+	"zebu/proto"
+)
+
+func TestHasSecretPasswords(t *testing.T) {
+	const derived, secret = 0x1a2 << 48, 0x17a << 48
+	d := timetraveltest.New(t)
+	has := func() bool {
+		glob := func(pattern string) []string {
+			return must.Get(filepath.Glob(filepath.Join(d.Path, "version-2", pattern)))(t)
+		}
+		return HasSecretPasswords(glob("snapshot.*"), glob("log.*"))
+	}
+	d.Txn(derived, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
+	assert.False(t, has(), "with a derived password")
+	d.Txn(secret, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
+	assert.True(t, has(), "in a log")
+	d.Snapshot()
+	d.Remove("log.*")
+	assert.True(t, has(), "in a snapshot")
+	d.Txn(secret, 1, proto.OpCloseSession, nil)
+	d.Snapshot()
+	d.Remove("log.*")
+	assert.False(t, has(), "after the session has ended")
+}
