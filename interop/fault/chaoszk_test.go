@@ -143,6 +143,7 @@ func (p *pipeliner) connect() (err error) {
 			return err
 		}
 	}
+	p.session.resume.Passwd = p.conn.ConnectResponse.Passwd // as all client libraries do
 	p.session.watches.counting = false
 	var requests []request
 	if p.session.watches.armed {

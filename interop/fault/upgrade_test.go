@@ -1,13 +1,22 @@
 package fault
 
 import (
+	"context"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/proto"
+	"zebu/session"
 )
 
 // TestUpgrade follows docs/upgrade.md under the load of a chaos test. The previous release gets a
@@ -38,11 +47,43 @@ func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
 	s.startLoad(1)
 	if rolling {
 		s.roll(peertest.Zebu(t))
-		s.roll(released)
+		s.rollBack(released)
 	} else {
 		s.replaceAll(peertest.Zebu(t))
 	}
 	s.verify()
+}
+
+// rollBack downgrades the members, and checks that a session with a secret password survives.
+func (s *chaosRun) rollBack(released *peers.Zebu) {
+	c := peertest.Connect(s.T, time.Minute, s.Addrs()...)
+	c.MustSync()
+	id := c.SessionID()
+	require.True(s.T, session.IsMarked(proto.SessionID(id)), "session %#x has a secret password", id)
+	awaitClient := func() {
+		s.await("the client's reconnect", func(context.Context) error {
+			_, err := c.Sync("/")
+			return err
+		})
+	}
+	for _, m := range s.Members {
+		s.Stop(m.ID)
+		file := filepath.Join(m.Dir, "zoo.cfg")
+		text := append(must.Get(os.ReadFile(file))(s.T), "\nzebu.session.derivedPasswords=true\n"...)
+		require.NoError(s.T, os.WriteFile(file, text, 0o600))
+		s.Launch(m.ID)
+		s.awaitAllServe()
+		s.awaitProgress()
+	}
+	awaitClient()
+	later := peertest.Connect(s.T, time.Minute, s.Addrs()...)
+	later.MustSync()
+	require.False(s.T, session.IsMarked(proto.SessionID(later.SessionID())), "a new secret password")
+	later.Close()
+	s.roll(released)
+	awaitClient()
+	assert.Equal(s.T, id, c.SessionID(), "the session after the rollback")
+	c.Close()
 }
 
 // replaceAll stops all members, and starts them with another program.
