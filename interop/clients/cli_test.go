@@ -132,7 +132,10 @@ func TestCommandLineClients(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var got [2]string
 			for i, m := range factories {
-				s := peertest.StartServer(t, m, scenarioConfig(fmt.Sprintf("%s/%d", t.TempDir(), i)))
+				config := scenarioConfig(fmt.Sprintf("%s/%d", t.TempDir(), i))
+				// The shells print zxids, and a session key would take one.
+				config.Extra = append(config.Extra, "zebu.session.derivedPasswords=true")
+				s := peertest.StartServer(t, m, config)
 				got[i] = runCLI(t, c, s.Addr)
 				endServer(t, s)
 			}

@@ -9,12 +9,13 @@ import (
 )
 
 // normaliser makes the results of two servers comparable. It replaces session ids by session names,
-// and times by "ok" if they are plausible. It does not change zxids, because new servers use the
-// same zxids for the same writes.
+// and times by "ok" if they are plausible. New servers use the same zxids for the same writes,
+// except that zebu's first transaction stores its session key.
 type normaliser struct {
 	sessions  map[string]sessionID // by name
 	names     map[string]string    // id -> name
 	startTime time.Time
+	ownTxns   int64 // transactions of the server itself before the first session
 }
 
 type sessionID struct{ id, passwd string }
@@ -90,6 +91,11 @@ func (n *normaliser) stat(s string) string {
 	ctime, _ := strconv.ParseInt(f[2], 10, 64)
 	mtime, _ := strconv.ParseInt(f[3], 10, 64)
 	f[2], f[3] = n.times(f[0] == f[1], ctime, mtime)
+	for _, i := range []int{0, 1, 10} {
+		if z, _ := strconv.ParseInt(f[i], 10, 64); z > 0 {
+			f[i] = strconv.FormatInt(z-n.ownTxns, 10)
+		}
+	}
 	if name, ok := n.names[f[7]]; ok {
 		f[7] = name
 	}

@@ -11,7 +11,7 @@ import (
 // rawCases returns the cases of TestRawProtocol.
 func rawCases() []rawCase {
 	cases := []rawCase{
-		{name: "connect", run: rawConnect},
+		{name: "connect", run: rawConnect, anyZxid: "the sessions with short timeouts may expire meanwhile"},
 		{name: "resume", run: rawResume},
 		{name: "lengths", run: rawLengths},
 		{name: "unknown-opcodes", run: rawUnknownOpcodes},

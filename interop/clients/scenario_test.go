@@ -334,6 +334,9 @@ func compareScenario(t *testing.T, kind *driverKind, file string, factories [2]p
 	var got [2][]string
 	for i, m := range factories {
 		p := &scenarioRun{t: t, kind: kind, factory: m, proxies: map[string]*peertest.Proxy{}, absent: map[string]bool{}, norm: newNormaliser()}
+		if _, isZebu := m.(*peers.Zebu); isZebu {
+			p.norm.ownTxns = 1
+		}
 		p.server = peertest.StartServer(t, m, scenarioConfig(filepath.Join(t.TempDir(), m.Name())))
 		p.driver = kind.start(t)
 		got[i] = p.run(string(text))

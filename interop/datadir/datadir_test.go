@@ -86,7 +86,7 @@ func TestBackToZooKeeper(t *testing.T) {
 				config: peers.Config{
 					Dir:        t.TempDir(),
 					Properties: properties,
-					Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", port)},
+					Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", keepsSessions, fmt.Sprintf("etcd.clientPort=%d", port)},
 				},
 			}
 			x.start(peertest.Zebu(t))
@@ -137,7 +137,7 @@ func TestUnusedEtcdNeedsNoConversion(t *testing.T) {
 		config: peers.Config{
 			Dir:        t.TempDir(),
 			Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30"},
-			Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", fmt.Sprintf("etcd.clientPort=%d", peertest.FreePort(t))},
+			Extra:      []string{"maxSessionTimeout=120000", "snapCount=30", keepsSessions, fmt.Sprintf("etcd.clientPort=%d", peertest.FreePort(t))},
 		},
 	}
 	x.start(peertest.Zebu(t))

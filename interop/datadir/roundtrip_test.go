@@ -61,7 +61,7 @@ func TestDataDirectory(t *testing.T) {
 				live: map[string]*peertest.RawClient{},
 				config: peers.Config{
 					Dir:   t.TempDir(),
-					Extra: []string{"maxSessionTimeout=120000", "snapCount=30", "preAllocSize=64"},
+					Extra: []string{"maxSessionTimeout=120000", "snapCount=30", "preAllocSize=64", keepsSessions},
 					Properties: []string{peertest.SuperDigest, "zookeeper.extendedTypesEnabled=true", "zookeeper.snapCount=30", "zookeeper.preAllocSize=64",
 						"zookeeper.snapshot.compression.method=" + c.compression},
 				},
@@ -293,3 +293,6 @@ func (rt *roundTrip) check() {
 		rt.t.Errorf("round %d: %s reports digest mismatches, or none at all: %v", rt.round, rt.server.Factory.Name(), err)
 	}
 }
+
+// keepsSessions is the setting with which ZooKeeper can take over the sessions of zebu.
+const keepsSessions = "zebu.session.derivedPasswords=true"
