@@ -161,14 +161,6 @@ func TestNodes(t *testing.T) {
 	requireFinding(t, state, kafkaFound, "at / ")
 }
 
-func TestOwnNodesAreNoFindings(t *testing.T) {
-	state := healthy(t)
-	for _, path := range []string{"/zookeeper/orders", "/zookeeper/sessions"} {
-		state.tree.add(node{path: path, acl: []proto.ACL{{ID: proto.ID{Scheme: "super"}}}})
-	}
-	assert.Empty(t, Check(state))
-}
-
 func TestCountersNearTheirEnd(t *testing.T) {
 	for _, c := range []struct {
 		stat   proto.Stat

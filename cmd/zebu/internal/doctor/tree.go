@@ -45,9 +45,6 @@ var (
 	kafkaFound     = rule{Note, "kafka", kafkaHint}
 )
 
-// ownNodes are written only by zebu, which protects them with the scheme super.
-var ownNodes = []string{orders.Path, "/zookeeper/sessions"}
-
 // tree is the result of reading the nodes.
 type tree struct {
 	nodes      int
@@ -144,7 +141,7 @@ func (t *tree) add(n node) {
 	t.findings.checkCounters(&n)
 	for _, entry := range n.acl {
 		known := []string{"world", "digest", "ip", "sasl", "x509"}
-		if !slices.Contains(known, entry.ID.Scheme) && !slices.Contains(ownNodes, n.path) {
+		if !slices.Contains(known, entry.ID.Scheme) && n.path != orders.Path {
 			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path,
 				entry.ID.Scheme)
 		}
