@@ -231,6 +231,9 @@ func (e *examination) checkStart() {
 			e.note("%v", w)
 		}
 	}
+	if note := preflight.AdminPasswordNote(result.Config); note != "" {
+		e.note("%s", note)
+	}
 }
 
 // checkLogs says that ZooKeeper's log files end. The plan has none of the options for them.

@@ -21,8 +21,8 @@ import (
 
 const (
 	wordsKey = preflight.WordsKey
-	// words34 is its default from 3.4.10 on. Earlier releases allow all commands.
-	words34 = "conf,cons,crst,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,stmk,wchs"
+	// words34 is its default, without the commands that show sessions and paths despite ACLs.
+	words34 = "conf,crst,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,stmk,wchs"
 
 	trustEmpty = "zookeeper.snapshot.trust.empty=true"
 	// trustLines end the file with the options until zebu has written a snapshot. If they stayed,
@@ -91,13 +91,11 @@ func (e *examination) keepExists() {
 }
 
 func (e *examination) keepWords() {
-	words := words34
-	if preflight.WordsSince.Lacks(e.Version) {
-		words = "*"
-	}
-	if (words == "*" || is34(e.Version)) && e.isUnset(wordsKey) {
-		e.Define = append(e.Define, "zookeeper."+wordsKey+"="+words)
-		e.note("ruok and the other four-letter commands stay allowed, as in %s", e.Version)
+	allowsMost := is34(e.Version) || preflight.WordsSince.Lacks(e.Version)
+	if allowsMost && e.isUnset(wordsKey) {
+		e.Define = append(e.Define, "zookeeper."+wordsKey+"="+words34)
+		e.note("the four-letter commands stay allowed, as in %s, except cons, dump, wchc and wchp, "+
+			"which bypass ACLs. To keep those, set %s", e.Version, wordsKey)
 	}
 }
 
