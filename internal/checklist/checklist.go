@@ -52,6 +52,12 @@ var rows = []Row{
 		fails: func(c *conf.Config) bool { return c.Admin.Enabled && !c.Admin.SuperOnly },
 	},
 	{
+		Key:     "zebu.session.derivedPasswords",
+		Problem: "zebu.session.derivedPasswords is true",
+		Remedy:  "Any client can take over a session. Remove the setting, unless you are rolling back.",
+		fails:   func(c *conf.Config) bool { return c.Session.DerivedPasswords },
+	},
+	{
 		Key:     DataDirKey,
 		Problem: "dataDir is a temporary directory",
 		Remedy:  moveData,
