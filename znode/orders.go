@@ -19,6 +19,15 @@ func (p *Planner) checkOrders(path string) proto.ErrCode {
 	return proto.OK
 }
 
+// IsUnused reports whether the tree has only the server's own nodes, and no data in the root.
+func (t *Tree) IsUnused() bool {
+	own := len(reservedPaths)
+	if t.Lookup(orders.Path) != nil {
+		own++
+	}
+	return t.count == own && len(t.Lookup("/").Data()) == 0
+}
+
 // aclOfCreate returns the ACL for the node of a create request.
 func (p *Planner) aclOfCreate(c *proto.CreateTTLRequest) ([]proto.ACL, proto.ErrCode) {
 	if c.Path == orders.Path {

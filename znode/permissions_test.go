@@ -122,6 +122,25 @@ func TestNoClientWritesTheAdminActions(t *testing.T) {
 	}
 }
 
+func TestIsUnusedIgnoresOnlyTheServersOwnNodes(t *testing.T) {
+	setRoot := (&proto.SetDataRequest{Path: "/", Data: []byte("x"), Version: -1}).Append(nil)
+	for op, body := range map[proto.OpCode][]byte{
+		proto.OpCreate:  createBody("/zookeeper/a", openACL),
+		proto.OpSetData: setRoot,
+	} {
+		g := newGuardedTree(t, "/p", alice, proto.PermAll)
+		for _, path := range []string{"/p/n/c", "/p/n", "/p/leaf", "/p"} {
+			g.write(super, proto.OpDelete, pathAnd(path, -1))
+		}
+		assert.True(t, g.IsUnused(), "without nodes")
+		create := createBody(orders.Path, openACL)
+		require.Equal(t, proto.OK, g.run(&Request{Op: proto.OpCreate, Body: create, IDs: super}))
+		assert.True(t, g.IsUnused(), "with admin actions")
+		require.Equal(t, proto.OK, g.write(super, op, body))
+		assert.False(t, g.IsUnused(), "after %v", op)
+	}
+}
+
 // An export must not give a client more than it could get node by node.
 func TestAccessToSubtrees(t *testing.T) {
 	for granted := range proto.PermAll + 1 {

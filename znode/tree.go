@@ -76,9 +76,12 @@ func New(opts Options) *Tree {
 	return t
 }
 
+// reservedPaths are the nodes that every tree has.
+var reservedPaths = []string{"", systemPath, quotaPath, configPath}
+
 // addReserved adds the reserved nodes that are missing.
 func (t *Tree) addReserved() {
-	for _, path := range []string{"", systemPath, quotaPath, configPath} {
+	for _, path := range reservedPaths {
 		if t.resolve(path) != 0 {
 			continue
 		}

@@ -128,7 +128,7 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 	plain, secure := in.Clients.Addrs()
 	add(plain, false)
 	add(secure, true)
-	f.OnlyEtcd = in.isOnlyEtcd(f.ClientPorts)
+	f.OnlyEtcd = in.isOnlyEtcd(f.ClientPorts, in.hasNoZnodes)
 	// The AdminServer has another trust store than the client ports.
 	source := in.Security.Certificates()
 	f.ClientCertificate = source != nil && v.TLS != nil &&
@@ -137,10 +137,27 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 }
 
 // isOnlyEtcd reports whether no member serves ZooKeeper's clients. own are this server's ports.
-func (in *Inspector) isOnlyEtcd(own []guard.Port) bool {
+// The ports of a member that has been down since this server started are unknown. Then the tree
+// must show no sign of such clients.
+func (in *Inspector) isOnlyEtcd(own []guard.Port, hasNoZnodes func() bool) bool {
+	if !in.Config.Etcd.Member || len(own) > 0 {
+		return false
+	}
+	members := in.Members.Roster().Members
 	hasClientPort := func(m roster.Member) bool { return m.Client != "" || m.SecureClient != "" }
-	return in.Config.Etcd.Member && len(own) == 0 &&
-		!slices.ContainsFunc(in.Members.Roster().Members, hasClientPort)
+	isUnknown := func(m roster.Member) bool { return !m.Announced }
+	return !slices.ContainsFunc(members, hasClientPort) &&
+		(!slices.ContainsFunc(members, isUnknown) || hasNoZnodes())
+}
+
+// hasNoZnodes reports whether the tree is known to have only the server's own nodes.
+func (in *Inspector) hasNoZnodes() bool {
+	r := in.Progress.LockForReport(in.State)
+	if r == nil {
+		return false
+	}
+	defer in.State.RUnlock()
+	return r.Tree().IsUnused()
 }
 
 // super is the identity of the password superDigest, and of the certificate superUser.

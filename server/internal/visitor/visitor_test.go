@@ -35,18 +35,22 @@ func visitWith(cert *ca.Pair) *guard.Visit {
 
 // etcd's root is an administrator only if no client can have protected a znode.
 func TestOnlyEtcdMeansThatNoMemberHasAClientPort(t *testing.T) {
-	in := Inspector{Config: &conf.Config{}, Members: oneMember{}}
-	assert.False(t, in.isOnlyEtcd(nil), "with a zoo.cfg")
+	empty, used := func() bool { return true }, func() bool { return false }
+	in := Inspector{Config: &conf.Config{}, Members: oneMember{Announced: true}}
+	assert.False(t, in.isOnlyEtcd(nil, empty), "with a zoo.cfg")
 	in.Config.Etcd.Member = true
-	assert.True(t, in.isOnlyEtcd(nil))
-	assert.False(t, in.isOnlyEtcd([]guard.Port{{}}))
+	assert.True(t, in.isOnlyEtcd(nil, used))
+	assert.False(t, in.isOnlyEtcd([]guard.Port{{}}, empty))
 	for _, other := range []oneMember{
 		{Ports: roster.Ports{Client: "zk2:2181"}},
 		{Ports: roster.Ports{SecureClient: "zk2:2281"}},
 	} {
 		in.Members = other
-		assert.False(t, in.isOnlyEtcd(nil), "%+v", other)
+		assert.False(t, in.isOnlyEtcd(nil, empty), "%+v", other)
 	}
+	in.Members = oneMember{}
+	assert.True(t, in.isOnlyEtcd(nil, empty), "with unknown ports, and no znodes")
+	assert.False(t, in.isOnlyEtcd(nil, used), "with unknown ports, and znodes")
 }
 
 func TestCertificateOfAMemberCountsOnlyIfTheQuorumPortAcceptsIt(t *testing.T) {
