@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +13,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/znode"
 )
 
@@ -51,6 +53,7 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 			return err
 		}
 		past, last := lastWritten(sub, path)
+		hidden := protectedParents(sub)
 		q.add(past...)
 		for {
 			select {
@@ -60,12 +63,46 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 				if !open || (e.Path == "" && e.State != client.Connected) {
 					return errNotServing
 				}
-				if kind := eventKinds[e.Type]; kind != "" && e.Zxid > last {
+				kind := eventKinds[e.Type]
+				if kind != "" && e.Zxid > last && c.isListed(r, path, e.Path, hidden) {
 					q.add(change{kind, []byte(e.Path), e.Zxid.String(), time.Now().UnixMilli()})
 				}
 			}
 		}
 	})
+}
+
+// protectedParents returns the paths of the znodes whose children the visitor may not list.
+func protectedParents(sub *znode.Subtree) map[string]bool {
+	paths := map[string]bool{}
+	for path, n := range sub.Descendants {
+		if !sub.Readable(n) && sub.Stat(n).NumChildren > 0 {
+			paths[strings.Clone(path)] = true
+		}
+	}
+	return paths
+}
+
+// isListed reports whether the visitor could find name by listing children, starting at top. A
+// watch checks only the ACL of the znode itself. The ancestors may have been deleted since the
+// event, so hidden remembers those that were protected when they were last seen.
+func (c *console) isListed(r *request, top, name string, hidden map[string]bool) bool {
+	listed := true
+	c.Server.ReadState(func(state *replica.Replica) {
+		tree := state.Tree()
+		for listed && len(name) > len(top) {
+			name = cmp.Or(name[:strings.LastIndexByte(name, '/')], "/")
+			switch n := tree.Lookup(name); {
+			case n == nil:
+			case tree.Permits(tree.ACL(n), proto.PermRead, r.ids):
+				delete(hidden, name)
+			default:
+				hidden[name] = true
+			}
+			listed = !hidden[name]
+		}
+	})
+	return listed
 }
 
 // lastWritten returns the last changes of existing znodes, oldest first, and the highest zxid.

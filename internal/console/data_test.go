@@ -139,6 +139,28 @@ func (f *fixture) wantChanges(stream *json.Decoder, want ...string) {
 	}
 }
 
+func TestChangesOmitNamesBelowProtectedZnodes(t *testing.T) {
+	f := start(t)
+	f.create("/old", "", creatorACL...)
+	f.create("/old/a", "")
+	f.create("/open", "")
+	body := f.post(asGuest, "znode/changes", nil).Body
+	defer body.Close()
+	stream := json.NewDecoder(body)
+	f.wantChanges(stream, "created /open")
+	f.create("/new", "", creatorACL...)
+	f.create("/new/a", "")
+	f.create("/new/a/b", "")
+	f.create("/open/a", "")
+	f.wantChanges(stream, "created /open/a")
+	var deletions []client.Op
+	for _, path := range strings.Fields("/old/a /old /new/a/b /new/a /new /open/a /open") {
+		deletions = append(deletions, client.Op{Op: proto.OpDelete, Path: path, Version: -1})
+	}
+	require.NoError(t, f.zk.Multi(t.Context(), deletions))
+	f.wantChanges(stream, "deleted /open/a", "deleted /open")
+}
+
 func TestChanges(t *testing.T) {
 	f := start(t)
 	f.create("/a", "")

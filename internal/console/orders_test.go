@@ -10,9 +10,19 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/conf"
+	"zebu/internal/client"
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
 )
+
+func TestTrafficShowsLimitsOnlyToThoseWhoSeeClients(t *testing.T) {
+	f := start(t, func(o *Options) { o.Config.Admin.Anonymous = conf.AnonymousAuto })
+	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
+	f.want(asOwner, "order/limit", object{"identity": "flood", "requests": "5", "for": "1h"}, 200)
+	f.want(asOwner, "traffic", object{"order": "load"}, 200, "flood")
+	must.Get(f.zk.SetACL(t.Context(), "/", client.OpenACL(), -1))(t)
+	f.want(byAddress, "traffic", object{"order": "load"}, 200, "!flood")
+}
 
 func TestOrdersNeedAnAdministratorOnThisSite(t *testing.T) {
 	auditFile := filepath.Join(t.TempDir(), "audit")

@@ -59,7 +59,8 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 	}
 	summary := traffic.Summarize(reports, in.Order, trafficRows)
 	out := trafficAnswer{Summary: summary, Busiest: summary.Busiest(in.Order), Notes: notes}
-	if c.Server.Server().Serving { // the state of a server that hangs cannot be read
+	// Limits name the clients of both APIs. The state of a server that hangs cannot be read.
+	if r.view.Znodes == nil && c.Server.Server().Serving {
 		out.Limits = c.Server.Orders().Limits
 	}
 	return out, nil
