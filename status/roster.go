@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"zebu/internal/client/roster"
 )
@@ -41,5 +42,7 @@ func (r *Report) addr(w *bufio.Writer) {
 		line(w, roster.Word, " is not executed because it is not in the whitelist.")
 		return
 	}
-	_ = json.NewEncoder(w).Encode(r.Roster()) // w keeps the error
+	members := r.Roster()
+	members.Time = time.Now().UnixMilli()
+	_ = json.NewEncoder(w).Encode(members) // w keeps the error
 }

@@ -27,7 +27,7 @@ func TestDoctor(t *testing.T) {
 		want string
 	}{
 		{nil, 0, "does not allow conf, mntr\n  Add these commands"},
-		{nil, 0, "clock and connections per client not checked: it has no AdminServer"},
+		{nil, 0, "connections per client not checked: it has no AdminServer"},
 		{nil, 0, "it has no AdminServer"},
 		{nil, 0, "Problems: 0. Warnings: 0. Notes: 5. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},

@@ -31,6 +31,8 @@ type Roster struct {
 	Summary string `json:"srvr,omitempty"`
 	// Remains is nil unless the server is a member of an ensemble.
 	Remains *RecoveryReport `json:"remains,omitempty"`
+	// Time is the server's clock, in milliseconds since 1970. Only the answer to [Word] has it.
+	Time int64 `json:"time,omitempty"`
 }
 
 // Source is a server that knows the ports of the members.

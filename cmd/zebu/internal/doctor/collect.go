@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +15,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/client/roster"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/status"
@@ -57,7 +60,7 @@ func (c *Collector) Collect(ctx context.Context, state *State) {
 
 // These keys of a server's failures say which checks are missing.
 const (
-	clientChecks = "clock and connections per client"
+	clientChecks = "connections per client"
 	watchChecks  = "watched paths"
 )
 
@@ -76,13 +79,13 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 		return
 	}
 	defer c.close(ctx, session)
-	// No command returns the time. But the server says when it accepted this connection.
+	// ZooKeeper has no command that returns the time. But it says when it accepted this connection.
 	isOwn := func(c connlist.Conn) bool { return c.Session == int64(session.SessionID()) }
 	if i := slices.IndexFunc(conns, isOwn); i >= 0 {
-		at := time.UnixMilli(conns[i].Established)
-		s.clock = &clockOffset{at.Sub(after), at.Add(time.Millisecond).Sub(before)}
-	} else if s.failures[clientChecks] == nil {
-		s.failures["clock"] = errors.New("the server does not list this command's session")
+		s.clock = offsetOf(conns[i].Established, before, after)
+	} else if s.clock = c.askClock(ctx, s); s.clock == nil {
+		s.failures["clock"] = cmp.Or(s.failures[clientChecks],
+			errors.New("the server does not list this command's session"))
 	}
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -102,6 +105,28 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	if err != nil && !errors.Is(err, proto.ErrNoNode) { // ZooKeeper 3.4 has none
 		s.failures["/zookeeper/config"] = err
 	}
+}
+
+// askClock reads the clock of a zebu server, which needs no credentials. It returns nil on failure.
+func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
+	if !strings.Contains(s.Version, "-zebu") {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	before := time.Now()
+	text, err := fourletter.AskWith(ctx, c.Dial, s.Addr, roster.Word)
+	var r roster.Roster
+	if err != nil || json.Unmarshal([]byte(text), &r) != nil || r.Time == 0 {
+		return nil
+	}
+	return offsetOf(r.Time, before, time.Now())
+}
+
+// offsetOf compares a server's time, in milliseconds, with the interval in which it was read.
+func offsetOf(millis int64, before, after time.Time) *clockOffset {
+	at := time.UnixMilli(millis)
+	return &clockOffset{at.Sub(after), at.Add(time.Millisecond).Sub(before)}
 }
 
 func (s *Server) collectWatches(ctx context.Context, t *connect.Target, m *connect.Member) {
