@@ -3,7 +3,6 @@ package server
 import (
 	"zebu/internal/client/roster"
 	"zebu/proto"
-	"zebu/server/internal/state"
 )
 
 // AnnouncePorts sets the ports that this server names to the other members and to commands.
@@ -24,18 +23,19 @@ func (s *Server) Roster() *roster.Roster {
 }
 
 // RosterIsPublic reports whether a client without credentials could read the members.
-func (s *Server) RosterIsPublic() bool {
-	return !s.env.Config.Auth.Enforce && isPublic(s.state, "/zookeeper/config")
-}
+func (s *Server) RosterIsPublic() bool { return s.isPublic("/zookeeper/config") }
 
-// isPublic reports whether no ACL keeps a client from reading a znode. It does not wait for a server
-// that hangs.
-func isPublic(st *state.State, path string) bool {
-	r := st.RLockUnlessStalled()
+// isPublic reports whether a client can read a znode without credentials. It does not wait for a
+// server that hangs.
+func (s *Server) isPublic(path string) bool {
+	if s.env.Config.Auth.Enforce {
+		return false
+	}
+	r := s.state.RLockUnlessStalled()
 	if r == nil {
 		return false
 	}
-	defer st.RUnlock()
+	defer s.state.RUnlock()
 	tree := r.Tree()
 	node := tree.Lookup(path)
 	return node == nil || tree.Permits(tree.ACL(node), proto.PermRead, nil)

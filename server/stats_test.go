@@ -54,6 +54,15 @@ func TestNamespaceMetrics(t *testing.T) {
 	assert.Equal(t, int64(len("/app12345"+"/app/x"+"/app1")), app, "bytes written under app")
 }
 
+func TestNamespacesAreHiddenIfClientsMustAuthenticate(t *testing.T) {
+	for _, enforce := range []bool{false, true} {
+		cfg := zktest.Config(t)
+		cfg.Auth.Enforce, cfg.Auth.EnforceSchemes = enforce, []string{"digest"}
+		s, _ := startServer(t, cfg)
+		assert.Equal(t, enforce, s.env.Metrics.Registry.HidesNamespaces())
+	}
+}
+
 // TestQuotaErrorsAreCounted checks that requests that exceed a hard quota are counted by namespace.
 func TestQuotaErrorsAreCounted(t *testing.T) {
 	cfg := zktest.Config(t)
