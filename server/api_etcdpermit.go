@@ -41,8 +41,8 @@ func (s *Server) PermitReconfig(
 			"certificate that it accepts, or run 'zebu cli reconfig' as super")
 	}
 	return grpcstatus.Errorf(codes.PermissionDenied, "zebu: changing members needs the permission "+
-		"of reconfig. As super, run 'zebu cli reconfig', or permit this client with "+
-		"'zebu cli setAcl /zookeeper/config world:anyone:r,ip:%v:w'", from)
+		"of reconfig. As super, run 'zebu cli reconfig', or add ip:%v:w to the ACL of "+
+		"/zookeeper/config", from)
 }
 
 // identitiesOf returns the identities that a client would have on a client port without a password,

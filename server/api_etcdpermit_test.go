@@ -28,7 +28,7 @@ func TestReconfigPermissionFollowsTheACL(t *testing.T) {
 		permit := func(from netip.Addr, chain ...*x509.Certificate) error {
 			return s.PermitReconfig(t.Context(), from, chain)
 		}
-		assert.ErrorContains(t, permit(operatorAddr), "setAcl /zookeeper/config world:anyone:r,ip:127.0.0.7:w")
+		assert.ErrorContains(t, permit(operatorAddr), "add ip:127.0.0.7:w to the ACL")
 		assert.NoError(t, permit(otherAddr, certstest.Client(t, root, "admin").Cert))
 		assert.Error(t, permit(otherAddr, certstest.Client(t, root, "app").Cert))
 		assert.Error(t, permit(otherAddr, certstest.Client(t, other, "admin").Cert), "only the etcd port trusts it")

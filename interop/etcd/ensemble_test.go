@@ -404,7 +404,7 @@ func TestEtcdMembers(t *testing.T) {
 	}
 	members("three", "server.1 false", "server.2 false", "server.3 false")
 	_, err := c.MemberRemove(t.Context(), 2)
-	require.ErrorContains(t, err, "setAcl /zookeeper/config world:anyone:r,ip:127.0.0.1:w")
+	require.ErrorContains(t, err, "add ip:127.0.0.1:w to the ACL")
 	super := peertest.Connect(t, 30*time.Second, e.Member(1).Addr())
 	require.NoError(t, super.AddAuth("digest", []byte("super:test")))
 	acl := append(zk.WorldACL(zk.PermRead), zk.ACL{Perms: zk.PermWrite, Scheme: "ip", ID: "127.0.0.1"})

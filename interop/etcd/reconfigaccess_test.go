@@ -51,7 +51,7 @@ func TestMemberChangeWithCertificate(t *testing.T) {
 		defer r.Body.Close()
 		return string(must.Get(io.ReadAll(r.Body))(t))
 	}
-	const refusal = "world:anyone:r,ip:127.0.0.1:w"
+	const refusal = "add ip:127.0.0.1:w to the ACL"
 	assert.ErrorContains(t, overGRPC(t.Context(), "app"), refusal)
 	assert.Contains(t, overJSON("app"), refusal)
 	require.NoError(t, overGRPC(t.Context(), "admin"))
