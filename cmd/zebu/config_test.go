@@ -109,6 +109,7 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 		plain:                                   password,
 		plain + "admin.serverAddress=127.0.0.1": password,
 		plain + "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=": password,
+		plain + "zebu.admin.superOnly=false":                                                  password,
 		plain + "zebu.admin.anonymous=allow":                                                  "",
 		plain + "admin.enableServer=false":                                                    "",
 		plain + discovery:                                                                     "",

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -27,6 +28,7 @@ func (r *certReport) checkMembers(c *conf.Config) {
 	if !c.SSLQuorum || !c.QuorumSSL.HostnameVerification || q.Self() == nil {
 		return
 	}
+	r.checkWildcards(q)
 	source, err := certs.New(links[len(links)-1], zap.NewNop())
 	if err != nil {
 		return // checkQuorum has reported it
@@ -51,6 +53,31 @@ func (r *certReport) checkMembers(c *conf.Config) {
 				Text: fmt.Sprintf("this server would refuse it: its %v. %s", err, certs.NameRemedy),
 			})
 		}
+	}
+}
+
+// checkWildcards reports the lines that have no host with which a certificate could be compared.
+// Servers that all have such lines must share one certificate.
+func (r *certReport) checkWildcards(q *conf.Quorum) {
+	const listenOnAll = "Write its host, and set quorumListenOnAllIPs=true"
+	hasHost := func(m quorum.Member) bool { return len(q.Hosts(m.ID)) > 0 }
+	for _, m := range q.Config.Members {
+		p := certs.Problem{Key: fmt.Sprintf("server.%d", m.ID), Warning: true}
+		switch {
+		case hasHost(m):
+			continue
+		case m.ID != q.ServerID:
+			p.Warning = !slices.ContainsFunc(q.Config.Members, hasHost)
+			p.Text = "has no host, so this server would refuse that member's own certificate. " +
+				listenOnAll + " there. With reconfigEnabled=true, change the line with reconfig"
+		case q.Reconfig:
+			p.Text = "has no host, and replaces the others' lines if this server leads. After " +
+				"their restart, they would refuse its certificate. " + listenOnAll
+		default:
+			p.Text = "has no host, so this server's certificate was not checked. To check it, " +
+				"run this command on another member while this one is running"
+		}
+		r.problems = append(r.problems, p)
 	}
 }
 

@@ -63,4 +63,12 @@ server.4=127.0.0.1:3:%d
 		assert.Regexp(t, `server\.3.*its certificate CN=member .*is for app; expected 127.0.0.1`, errs[0])
 	}
 	assert.Empty(t, check("ssl.quorum.hostnameVerification=false\n"))
+
+	warnings := func(more string) string {
+		file := zoocfg.WriteMember(t, dir, 1, text+more)
+		return fmt.Sprint(Check(conf.Options{File: file}).Config.Warnings())
+	}
+	assert.Regexp(t, `server\.1.*certificate was not checked`, warnings(""))
+	assert.Regexp(t, `server\.1.*replaces the others' lines`, warnings("reconfigEnabled=true\n"))
+	assert.Regexp(t, `server\.5.*has no host.*reconfig`, check("server.5=0.0.0.0:4:5\n"))
 }

@@ -74,8 +74,11 @@ func hasSuper(c *conf.Config) bool { return c.Auth.SuperDigest != "" || c.Auth.X
 // AdminPasswordNote says who needs the password of super. It returns "" if nobody does, or if there
 // is none, which causes a warning.
 func AdminPasswordNote(c *conf.Config) string {
-	if isOnlyForSuper(c) && hasSuper(c) {
+	switch {
+	case isOnlyForSuper(c) && hasSuper(c):
 		return "the " + needsSuper
+	case c.Admin.Enabled && !c.Admin.SuperOnly && c.Admin.Anonymous != conf.AnonymousAllow:
+		return "the " + needsSuper + ", or of an identity that the ACL of / names"
 	}
 	return ""
 }
