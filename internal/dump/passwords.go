@@ -10,10 +10,11 @@ import (
 	"zebu/proto"
 	"zebu/session"
 	"zebu/storage"
+	"zebu/znode"
 )
 
 // HasSecretPasswords reports whether the newest snapshot, or a log that follows it, has a session
-// that was opened with a secret password. A server may be writing the files.
+// key or a session that was opened with one. A server may be writing the files.
 func HasSecretPasswords(snapshots, logs []string) bool {
 	var base int64
 	for _, name := range slices.Backward(storage.SortByZxid(snapshots)) {
@@ -29,21 +30,23 @@ func HasSecretPasswords(snapshots, logs []string) bool {
 	}
 	for _, name := range slices.Backward(storage.SortByZxid(logs)) {
 		first, _ := files.Zxid(filepath.Base(name))
-		if found := logHasMarkedSession(name); found || first <= base {
+		if found := logHasSecrets(name); found || first <= base {
 			return found
 		}
 	}
 	return false
 }
 
-func logHasMarkedSession(name string) bool {
+func logHasSecrets(name string) bool {
 	r, err := storage.OpenLog(vfs.OS, name, maxTxn)
 	if err != nil {
 		return false
 	}
 	defer r.Close()
 	for rec, err := r.Next(); err == nil; rec, err = r.Next() {
-		if session.IsMarked(rec.Header.ClientID) {
+		// Only the key is written by a setACL without a session.
+		setsKey := rec.Header.Type == proto.OpSetACL && rec.Header.ClientID == 0
+		if setsKey || session.IsMarked(rec.Header.ClientID) {
 			return true
 		}
 	}
@@ -52,7 +55,7 @@ func logHasMarkedSession(name string) bool {
 
 var errPastSessions = errors.New("all sessions have been read")
 
-// markFinder looks for a marked session in a snapshot.
+// markFinder looks for a marked session or a session key in a snapshot.
 type markFinder struct {
 	storage.NopBuilder
 	found bool
@@ -64,7 +67,13 @@ func (f *markFinder) AddSession(id proto.SessionID, _ int32) error {
 	return nil
 }
 
-// AddNode implements [storage.Builder]. It ends the reading, because the sessions come first.
+// AddACL implements [storage.Builder].
+func (f *markFinder) AddACL(_ int64, acl []proto.ACL) error {
+	f.found = f.found || len(znode.WithoutSessionKeys(acl)) < len(acl)
+	return nil
+}
+
+// AddNode implements [storage.Builder]. It ends the reading, because sessions and ACLs come first.
 func (*markFinder) AddNode(string, []byte, int64, *proto.StatPersisted) error {
 	return errPastSessions
 }

@@ -31,4 +31,15 @@ func TestHasSecretPasswords(t *testing.T) {
 	d.Snapshot()
 	d.Remove("log.*")
 	assert.False(t, has(), "after the session has ended")
+
+	key := []proto.ACL{
+		{Perms: proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}},
+		{ID: proto.ID{Scheme: "digest", ID: "sessions:key"}},
+		{ID: proto.ID{Scheme: "super", ID: "sessions"}},
+	}
+	d.Txn(0, 0, proto.OpSetACL, &proto.SetACLTxn{Path: "/zookeeper/config", ACL: key, Version: -1})
+	assert.True(t, has(), "with a key in a log")
+	d.Snapshot()
+	d.Remove("log.*")
+	assert.True(t, has(), "with a key in a snapshot")
 }
