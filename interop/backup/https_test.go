@@ -35,17 +35,18 @@ func TestHTTPS(t *testing.T) {
 	both, adminOnly := certstest.Authority(t, "both"), certstest.Authority(t, "admin only")
 	serverCert := certstest.Member(t, both, "127.0.0.1")
 	files, dir := certstest.Dir(t, serverCert, both), t.TempDir()
-	n := startNode(t, "admin.portUnification=true", "admin.needClientAuth=true",
+	n := startNode(t, "zebu.admin.anonymous=deny", "admin.portUnification=true", "admin.needClientAuth=true",
 		"ssl.quorum.keyStore.location="+certstest.Combined(t, serverCert), "ssl.quorum.trustStore.type=PEM",
 		"ssl.quorum.trustStore.location="+certstest.Dir(t, serverCert, both, adminOnly)+"/ca.crt",
 		"etcd.certFile="+files+"/tls.crt", "etcd.keyFile="+files+"/tls.key",
 		"etcd.trustedCAFile="+files+"/ca.crt", "etcd.clientCertAuth=true")
+	const auth = "--auth=digest:super:test"
 	as := func(authority *ca.Pair, name string) []string {
 		cert := certstest.Combined(t, certstest.Client(t, authority, name))
-		return []string{"backup", n.admin, dir, "--cacert", files + "/ca.crt", "--cert", cert}
+		return []string{"backup", n.admin, dir, auth, "--cacert", files + "/ca.crt", "--cert", cert}
 	}
-	zebu(t, 1, "needs HTTPS", "backup", n.admin, dir)
-	zebu(t, 1, "certificate", "backup", "https://"+n.admin, dir)
+	zebu(t, 1, "needs HTTPS", "backup", n.admin, dir, auth)
+	zebu(t, 1, "certificate", "backup", "https://"+n.admin, dir, auth)
 	zebu(t, 1, "certificate that the etcd API accepts", as(adminOnly, "root")...)
 	zebu(t, 0, "Saved", as(both, "app")...)
 

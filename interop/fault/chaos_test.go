@@ -177,6 +177,7 @@ func newChaosRun(t *testing.T, set settings, program *peers.Zebu) *chaosRun {
 		"tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
 		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
 		fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
+		strings.TrimPrefix(peertest.SuperDigest, "zookeeper."), // "zebu etcd" takes no properties
 	}
 	var network *peertest.NamespaceNetwork
 	if !set.loopback {
@@ -198,7 +199,7 @@ func newChaosRun(t *testing.T, set settings, program *peers.Zebu) *chaosRun {
 		slowed:   map[*peers.Server]func() error{},
 	}
 	t.Cleanup(s.checkLogs)
-	s.Properties = []string{peertest.SuperDigest, fmt.Sprint("readonlymode.enabled=", set.readOnly)}
+	s.Properties = []string{fmt.Sprint("readonlymode.enabled=", set.readOnly)}
 	s.Standalone, s.KeepConfig = set.etcdFlags, true
 	var etcdAddrs []string
 	for range set.members {

@@ -27,8 +27,9 @@ func (s *chaosRun) startBackup(seed uint64) (verify func()) {
 		text, _ := os.ReadFile(log.Name())
 		return string(text)
 	}
+	const auth = "--auth=digest:super:test"
 	servers := "--server=" + strings.Join(s.Addrs(), ",")
-	job := exec.CommandContext(s.T.Context(), binary, "backup", dir, servers, "--follow",
+	job := exec.CommandContext(s.T.Context(), binary, "backup", dir, servers, auth, "--follow",
 		"--snapshot-every", []string{"7s", "0", "0"}[seed%3])
 	job.Stdout, job.Stderr = log, log
 	require.NoError(s.T, job.Start())
@@ -53,7 +54,7 @@ func (s *chaosRun) startBackup(seed uint64) (verify func()) {
 		assert.NoError(s.T, checkLog(output()), "the backup job")
 		var report []byte
 		s.await("a comparison of the backup with the ensemble", func(ctx context.Context) error {
-			restore := exec.CommandContext(ctx, binary, "restore", dir, servers, "--dry-run")
+			restore := exec.CommandContext(ctx, binary, "restore", dir, servers, auth, "--dry-run")
 			restore.Dir = root
 			report, err = restore.CombinedOutput()
 			if err != nil || strings.Contains(string(report), "cannot compare") {
