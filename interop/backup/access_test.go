@@ -20,7 +20,7 @@ import (
 
 func TestZnodePermissions(t *testing.T) {
 	t.Parallel()
-	n, dir := startNode(t), t.TempDir()
+	n, dir := startNode(t, "zebu.admin.socket=false"), t.TempDir()
 	for _, route := range []string{"position", "snapshot", "log"} {
 		for _, header := range [][]string{nil, {"Authorization", "ip", "Origin", "http://example.com"}} {
 			if r := n.request("GET", backup.Path+route, nil, header...); r.StatusCode != http.StatusForbidden {
@@ -74,7 +74,7 @@ func enableUsers(t *testing.T, e *clientv3.Client) {
 
 func TestEtcdUsers(t *testing.T) {
 	t.Parallel()
-	n, dir := startNode(t), t.TempDir()
+	n, dir := startNode(t, "zebu.admin.socket=false"), t.TempDir()
 	p, ctx := follow(t, n.admin, dir), timeoutContext(t)
 	enableUsers(t, n.connectEtcd("", ""))
 	p.wait(1, "role root")
