@@ -49,6 +49,7 @@ func TestDoctor(t *testing.T) {
 		}
 	}
 	out, _ := run(t, "doctor", "--timeout=1m", addr, "-o", "json")
+	assert.NotContains(t, out, "clock")
 	var report doctor.Report
 	err := json.Unmarshal([]byte(out), &report)
 	require.NoError(t, err, "out: %s", out)

@@ -109,7 +109,7 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 
 // askClock reads the clock of a zebu server, which needs no credentials. It returns nil on failure.
 func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
-	if !strings.Contains(s.Version, "-zebu") {
+	if !s.isZebu() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
