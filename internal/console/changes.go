@@ -53,7 +53,7 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 			return err
 		}
 		past, last := lastWritten(sub, path)
-		hidden := protectedParents(sub)
+		readable := readableParents(sub, path)
 		q.add(past...)
 		for {
 			select {
@@ -64,7 +64,12 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 					return errNotServing
 				}
 				kind := eventKinds[e.Type]
-				if kind != "" && e.Zxid > last && c.isListed(r, path, e.Path, hidden) {
+				if kind == deleted {
+					delete(readable, e.Path)
+				} else if kind == created {
+					readable[e.Path] = true
+				}
+				if kind != "" && e.Zxid > last && c.isListed(r, path, e.Path, readable) {
 					q.add(change{kind, []byte(e.Path), e.Zxid.String(), time.Now().UnixMilli()})
 				}
 			}
@@ -72,11 +77,11 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 	})
 }
 
-// protectedParents returns the paths of the znodes whose children the visitor may not list.
-func protectedParents(sub *znode.Subtree) map[string]bool {
-	paths := map[string]bool{}
+// readableParents returns the paths of the znodes whose children the visitor can list.
+func readableParents(sub *znode.Subtree, top string) map[string]bool {
+	paths := map[string]bool{top: true}
 	for path, n := range sub.Descendants {
-		if !sub.Readable(n) && sub.Stat(n).NumChildren > 0 {
+		if sub.Readable(n) && sub.Stat(n).NumChildren > 0 {
 			paths[strings.Clone(path)] = true
 		}
 	}
@@ -85,8 +90,8 @@ func protectedParents(sub *znode.Subtree) map[string]bool {
 
 // isListed reports whether the visitor could find name by listing children, starting at top. A
 // watch checks only the ACL of the znode itself. The ancestors may have been deleted since the
-// event, so hidden remembers those that were protected when they were last seen.
-func (c *console) isListed(r *request, top, name string, hidden map[string]bool) bool {
+// event, so readable remembers those that the visitor could read when they were last seen.
+func (c *console) isListed(r *request, top, name string, readable map[string]bool) bool {
 	listed := true
 	c.Server.ReadState(func(state *replica.Replica) {
 		tree := state.Tree()
@@ -95,11 +100,11 @@ func (c *console) isListed(r *request, top, name string, hidden map[string]bool)
 			switch n := tree.Lookup(name); {
 			case n == nil:
 			case tree.Permits(tree.ACL(n), proto.PermRead, r.ids):
-				delete(hidden, name)
+				readable[name] = true
 			default:
-				hidden[name] = true
+				delete(readable, name)
 			}
-			listed = !hidden[name]
+			listed = readable[name]
 		}
 	})
 	return listed

@@ -153,11 +153,14 @@ func TestChangesOmitNamesBelowProtectedZnodes(t *testing.T) {
 	f.create("/new/a/b", "")
 	f.create("/open/a", "")
 	f.wantChanges(stream, "created /open/a")
-	var deletions []client.Op
-	for _, path := range strings.Fields("/old/a /old /new/a/b /new/a /new /open/a /open") {
-		deletions = append(deletions, client.Op{Op: proto.OpDelete, Path: path, Version: -1})
+	ops := []client.Op{
+		{Op: proto.OpCreate, Path: "/brief", ACL: creatorACL},
+		{Op: proto.OpCreate, Path: "/brief/a", ACL: client.OpenACL()},
 	}
-	require.NoError(t, f.zk.Multi(t.Context(), deletions))
+	for _, path := range strings.Fields("/brief/a /brief /old/a /old /new/a/b /new/a /new /open/a /open") {
+		ops = append(ops, client.Op{Op: proto.OpDelete, Path: path, Version: -1})
+	}
+	require.NoError(t, f.zk.Multi(t.Context(), ops))
 	f.wantChanges(stream, "deleted /open/a", "deleted /open")
 }
 
