@@ -1,6 +1,8 @@
 package znode
 
 import (
+	"slices"
+
 	"zebu/internal/orders"
 	"zebu/proto"
 )
@@ -19,13 +21,16 @@ func (p *Planner) checkOrders(path string) proto.ErrCode {
 	return proto.OK
 }
 
-// IsUnused reports whether the tree has only the server's own nodes, and no data in the root.
+// IsUnused reports whether the tree has only the server's own nodes, without clients' data.
 func (t *Tree) IsUnused() bool {
 	own := len(reservedPaths)
 	if t.Lookup(orders.Path) != nil {
 		own++
 	}
-	return t.count == own && len(t.Lookup("/").Data()) == 0
+	hasData := func(path string) bool {
+		return path != configPath && len(t.node(t.resolve(path)).Data()) > 0
+	}
+	return t.count == own && !slices.ContainsFunc(reservedPaths, hasData)
 }
 
 // aclOfCreate returns the ACL for the node of a create request.

@@ -123,10 +123,10 @@ func TestNoClientWritesTheAdminActions(t *testing.T) {
 }
 
 func TestIsUnusedIgnoresOnlyTheServersOwnNodes(t *testing.T) {
-	setRoot := (&proto.SetDataRequest{Path: "/", Data: []byte("x"), Version: -1}).Append(nil)
+	setData := (&proto.SetDataRequest{Path: "/zookeeper", Data: []byte("x"), Version: -1}).Append(nil)
 	for op, body := range map[proto.OpCode][]byte{
 		proto.OpCreate:  createBody("/zookeeper/a", openACL),
-		proto.OpSetData: setRoot,
+		proto.OpSetData: setData,
 	} {
 		g := newGuardedTree(t, "/p", alice, proto.PermAll)
 		for _, path := range []string{"/p/n/c", "/p/n", "/p/leaf", "/p"} {
