@@ -1,6 +1,7 @@
 package server
 
 import (
+	"zebu/internal/access/guard"
 	"zebu/internal/client/roster"
 	"zebu/proto"
 )
@@ -39,4 +40,13 @@ func (s *Server) isPublic(path string) bool {
 	tree := r.Tree()
 	node := tree.Lookup(path)
 	return node == nil || tree.Permits(tree.ACL(node), proto.PermRead, nil)
+}
+
+// hidesNamespaces reports whether a client needs credentials or a certificate to list the top-level
+// znodes. Metrics, which are open to anyone, then omit their names.
+func (s *Server) hidesNamespaces() bool {
+	plain, secure := s.clients.Addrs()
+	isOpen := plain != nil || (secure != nil &&
+		!guard.ClientPort(s.env.Config, guard.AddrOf(secure), true).NeedsCertificate)
+	return !isOpen || !s.isPublic("/")
 }

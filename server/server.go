@@ -200,7 +200,7 @@ func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer 
 		mismatches: r.Replica.Counts().DigestMismatches,
 	}
 	registerQuotas(s.env.Metrics, s.state)
-	s.env.Metrics.Registry.HidesNamespaces = func() bool { return !s.isPublic("/") }
+	s.env.Metrics.Registry.HidesNamespaces = s.hidesNamespaces
 }
 
 // makeAPIs creates the embedded types.

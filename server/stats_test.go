@@ -11,6 +11,8 @@ import (
 
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
+	"zebu/internal/security/certs"
+	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -60,6 +62,18 @@ func TestNamespacesAreHiddenIfClientsMustAuthenticate(t *testing.T) {
 		cfg.Auth.Enforce, cfg.Auth.EnforceSchemes = enforce, []string{"digest"}
 		s, _ := startServer(t, cfg)
 		assert.Equal(t, enforce, s.env.Metrics.Registry.HidesNamespaces())
+	}
+}
+
+func TestNamespacesAreHiddenIfClientsNeedACertificate(t *testing.T) {
+	root := certstest.Authority(t, "root")
+	store := certs.Store{Location: certstest.Dir(t, certstest.Server(t, root, "zk"), root)}
+	for _, auth := range []certs.ClientAuth{certs.Want, certs.Need} {
+		cfg := zktest.Config(t)
+		cfg.Client.Addr, cfg.Client.SecureAddr = cfg.Client.SecureAddr, cfg.Client.Addr
+		cfg.SSL.KeyStore, cfg.SSL.TrustStore, cfg.SSL.ClientAuth = store, store, auth
+		s, _ := startServer(t, cfg)
+		assert.Equal(t, auth == certs.Need, s.env.Metrics.Registry.HidesNamespaces())
 	}
 }
 
