@@ -83,7 +83,10 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	isOwn := func(c connlist.Conn) bool { return c.Session == int64(session.SessionID()) }
 	if i := slices.IndexFunc(conns, isOwn); i >= 0 {
 		s.clock = offsetOf(conns[i].Established, before, after)
-	} else if s.clock = c.askClock(ctx, s); s.clock == nil {
+	} else {
+		s.clock = c.askClock(ctx, s)
+	}
+	if s.clock == nil {
 		s.failures["clock"] = cmp.Or(s.failures[clientChecks],
 			errors.New("the server does not list this command's session"))
 	}
