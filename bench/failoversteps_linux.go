@@ -23,8 +23,8 @@ func stepRuns(s failover.Scenario, system string, usual int) int {
 
 const stepsMethod = `Real servers run the lab's scenario files in internal/dev/failover/steps, once each.
 %s A seccomp filter delays the fsyncs. Reconfigurations go to the
-leader, and a latency is the median of a run. ZooKeeper has no quorum reads, and zebu uses
-zebu.sync.quorum=true for them.
+leader, and a latency is the median of a run. ZooKeeper has no quorum reads, and zebu's are a
+sync and a get.
 
 `
 

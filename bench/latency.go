@@ -37,7 +37,7 @@ func latencyCommand() *cobra.Command {
 }
 
 const latencyMethod = `Three servers with the given round trip. Clients are next to their server, unless a row says
-otherwise. Medians of one operation at a time. zebu has zebu.sync.quorum=true, so only its sync is
+otherwise. Medians of one operation at a time. ZooKeeper's sync is not
 linearizable. The lock is Curator's InterProcessMutex, with %d contenders on all members that
 release it immediately.
 `

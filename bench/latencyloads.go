@@ -41,7 +41,7 @@ type farCluster struct {
 func (c *farCluster) start(
 	ctx context.Context, in *instance, etcdAPI bool, warmUp time.Duration,
 ) (err error) {
-	lines := slices.Concat(settings, []string{"quorumListenOnAllIPs=true", "zebu.sync.quorum=true"})
+	lines := slices.Concat(settings, []string{"quorumListenOnAllIPs=true"})
 	opt := clusterOptions{lines: lines, etcdAPI: etcdAPI, far: true}
 	if c.cluster, err = in.startCluster(ctx, opt); err != nil {
 		return err

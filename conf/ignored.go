@@ -14,13 +14,14 @@ const (
 		"connections are dropped"
 	noLatencyCheck = "not supported: to refuse requests that have waited too long, use " +
 		"throttled_op_wait_time"
-	noFlowControl = "has no effect: zebu never reads from a throttled connection"
-	noTicket      = "has no effect: zebu gets and renews tickets itself, if it needs any"
-	noTracker     = "has no effect: it configures a debugging feature of ZooKeeper's leader"
-	noPathStats   = "has no effect: zebu top always shows the busiest paths"
-	alwaysAsync   = "has no effect: zebu always sends and closes asynchronously"
-	alwaysKeeps   = "has no effect: an observer always keeps its log and snapshots"
-	allAddresses  = "has no effect: zebu tries all addresses of a server in parallel and uses " +
+	noFlowControl  = "has no effect: zebu never reads from a throttled connection"
+	noTicket       = "has no effect: zebu gets and renews tickets itself, if it needs any"
+	noTracker      = "has no effect: it configures a debugging feature of ZooKeeper's leader"
+	noPathStats    = "has no effect: zebu top always shows the busiest paths"
+	alwaysAsync    = "has no effect: zebu always sends and closes asynchronously"
+	alwaysConfirms = "has no effect: a read after sync is always linearizable"
+	alwaysKeeps    = "has no effect: an observer always keeps its log and snapshots"
+	allAddresses   = "has no effect: zebu tries all addresses of a server in parallel and uses " +
 		"the first that responds"
 	forJVM    = "has no effect: it concerns the Java virtual machine"
 	neverRead = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
@@ -43,6 +44,7 @@ var ignored = []keyDef{
 	{name: "request_throttle_drop_stale", scope: asProperty, note: noStalls},
 	{name: "request_stale_connection_check", scope: asProperty, note: noStalls},
 	{name: "request_stale_latency_check", scope: asProperty, note: noLatencyCheck},
+	{name: "zebu.sync.quorum", scope: zebuKey, note: alwaysConfirms, same: "true"},
 	{name: "syncEnabled", note: alwaysKeeps, same: "true"},
 	{name: "observer.syncEnabled", scope: asProperty, note: alwaysKeeps, same: "true"},
 	{name: "multiAddress.reachabilityCheckEnabled", scope: inBoth, note: allAddresses, same: "true"},

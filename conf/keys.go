@@ -260,7 +260,6 @@ var quorumLimitKeys = []keyDef{
 	{name: "zebu.electionTimeout", scope: zebuKey, value: func(c *Config) value { return millis(&c.Quorum.ElectionTimeout, 0) }},
 	{name: "zebu.fastFailover", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Quorum.FastFailover} }},
 	{name: "zebu.leaderPriority", scope: zebuKey, value: func(c *Config) value { return intValue[int]{&c.Quorum.LeaderPriority, 0, 1000, 1} }},
-	{name: "zebu.sync.quorum", scope: zebuKey, value: func(c *Config) value { return boolValue{&c.Quorum.SyncQuorum} }},
 }
 
 func join(lists ...[]keyDef) []keyDef {

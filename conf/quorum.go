@@ -76,10 +76,7 @@ type Quorum struct {
 	ElectionTimeout time.Duration
 	// LeaderPriority (zebu.leaderPriority) makes a leader with a lower one hand over to this
 	// server.
-	LeaderPriority int
-	// SyncQuorum (zebu.sync.quorum) makes a read after a sync linearizable. Each batch of syncs
-	// then needs a round trip to a quorum.
-	SyncQuorum          bool
+	LeaderPriority      int
 	SASL                bool   // quorum.auth.enableSasl
 	SASLServerRequired  bool   // quorum.auth.serverRequireSasl
 	SASLLearnerRequired bool   // quorum.auth.learnerRequireSasl

@@ -182,6 +182,7 @@ func TestStaleReads(t *testing.T) {
 	forEachRun(t, "reads-leader", []string{Raft}, 3, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 300) })
 	forEachRun(t, "reads-lagging", zabAndRaft, 2, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 60) })
 	forEachRun(t, "clock-skew", zabAndRaft, 2, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 20, 400) })
+	forEachRun(t, "clock-skew", []string{Zebu}, 5, func(t *testing.T, r *Run) { checkRange(t, r, "stale reads", r.Measures.StaleReads, 0, 0) })
 	forEachRun(t, "reads-quorum", zabAndRaft, 5, func(t *testing.T, r *Run) {
 		checkRange(t, r, "stale reads", r.Measures.StaleReads, 0, 0)
 		checkRange(t, r, "reads", r.Measures.Reads, 100, 300)

@@ -195,10 +195,10 @@ func TestWhichReadsWaitForTheDisk(t *testing.T) {
 	const writes = "\nwriters 3 every 50ms spread once timeout 5s"
 	for readers, waiting := range map[string][]string{
 		"quorum home 2":            nil,
-		"quorum home 1":            {Zebu},
-		"quorum home 2\nservers 5": {Zebu},
+		"quorum home 1":            nil,
+		"quorum home 2\nservers 5": nil,
 		"local home 2" + writes:    {Etcd},
-		"leader" + writes:          {Zebu, Etcd},
+		"leader" + writes:          {Etcd},
 		"quorum home 2" + writes:   Systems(),
 	} {
 		for _, p := range Systems() {

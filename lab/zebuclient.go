@@ -43,27 +43,19 @@ func (n *zebuNode) acceptsClients() bool {
 	return !slices.ContainsFunc(n.sessions, isOpening) && !n.m.DiskHangs()
 }
 
-// quorumSync returns zebu.sync.quorum. It is off only if the scenario's syncs need no quorum.
-func (n *zebuNode) quorumSync() bool {
-	sc := n.s.Settings()
-	return sc.hasReaders(ReadQuorum) || !sc.hasReaders(ReadLeader)
-}
-
 func (n *zebuNode) Write(c *Command) {
 	n.request(n.sessions[0], c, proto.OpSetData, setData(c.payload))
 }
 
 func (n *zebuNode) Read(c *Command, how Strategy) {
-	shared, local := n.sessions[0], n.sessions[len(n.sessions)-1]
+	session := n.readers[how]
 	switch root := proto.AppendStr(nil, "/"); {
-	case how == ReadQuorum && !n.quorumSync(): // of [Session.ClientRead]; a write is linearizable
-		n.request(shared, c, proto.OpSetData, setData(noCommand[:]))
 	case how != ReadLocal:
-		n.request(shared, c, proto.OpSync, root)
-	case n.acceptsClients() && n.r.MayAnswer(local.conn, n.now()):
+		n.request(session, c, proto.OpSync, root)
+	case n.acceptsClients() && n.r.MayAnswer(session.conn, n.now()):
 		n.s.AnswerRead(c, len(n.applied))
 	default:
-		n.request(local, c, proto.OpExists, append(root, 0))
+		n.request(session, c, proto.OpExists, append(root, 0))
 	}
 }
 

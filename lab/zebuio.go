@@ -167,7 +167,6 @@ func (n *zebuNode) newReplica() *replica.Replica {
 		ServerID:          n.id(),
 		Tick:              n.timing().Tick,
 		SyncLimit:         n.timing().SyncLimit,
-		QuorumSync:        n.quorumSync(),
 		MaxSessionTimeout: sessionTimeout,
 		Znode:             znode.Options{Reconfig: n.reconfig(), SkipACL: true, MaxBuffer: 1 << 20},
 	})

@@ -53,11 +53,6 @@ func (m *Member) Notified(from proto.ServerID, n *proto.Notification) error {
 	return m.HandleNotification(from, n)
 }
 
-// EndTurn is the former name of [Replica.EndBatch].
-//
-// Deprecated: use [Replica.EndBatch].
-func (r *Replica) EndTurn() { r.EndBatch() }
-
 // Census is the former name of [Member.LearnerCounts].
 //
 // Deprecated: use [Member.LearnerCounts].

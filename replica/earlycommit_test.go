@@ -132,9 +132,8 @@ func TestReadAtTheLeaderWaitsForNoLaterWrite(t *testing.T) {
 }
 
 func TestSyncIncludesEarlyCommits(t *testing.T) {
-	for i := range 6 {
-		id := proto.ServerID(2 + i/2)
-		e := earlyCluster(t, "vvvo", func(o *nodeOptions) { o.replica.QuorumSync = i%2 == 0 })
+	for _, id := range []proto.ServerID{2, 3, 4} {
+		e := earlyCluster(t, "vvvo")
 		reader := e.nodes[id]
 		c := reader.connect()
 		release := e.delayCommits()

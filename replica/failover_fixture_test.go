@@ -65,6 +65,13 @@ func (f *fixture) leadAgain() []string {
 	return f.sent()
 }
 
+// confirmSyncs does what follows a quorum's confirmation of this leader.
+func (f *fixture) confirmSyncs() []string {
+	last, _ := f.r.conns.TakeNewSyncs()
+	f.r.conns.ConfirmSyncs(last)
+	return f.sentDuring(f.r.AnswerReadyRequests)
+}
+
 func (f *fixture) sendKept() { f.r.conns.Resend(f.r.write) }
 
 // requestLeases makes the next request for leases, which must be waiting.

@@ -26,10 +26,7 @@ func (n *node) request(c *replica.Conn, op proto.OpCode) {
 	if op == proto.OpSync {
 		body = proto.AppendStr(nil, "/")
 	}
-	n.do(func() {
-		n.Submit(c, &replica.Request{Xid: 1, Op: op, Body: body, At: n.cluster.now})
-		n.r.EndBatch()
-	})
+	n.do(func() { n.Submit(c, &replica.Request{Xid: 1, Op: op, Body: body, At: n.cluster.now}) })
 	n.do(func() {
 		n.r.AnswerReadyRequests()
 		require.NoError(n.cluster.t, n.io.Deliver())

@@ -119,27 +119,6 @@ func TestMemberAnswersAsSoonAsLeaseArrives(t *testing.T) {
 	assert.True(t, n.hasAnswered(c, 1), "answered with the lease")
 }
 
-func TestQuorumSyncNeedsATransactionUnlessTheLearnerCompletesAQuorum(t *testing.T) {
-	for _, want := range []struct {
-		servers                 string // the client is at the first
-		quorumSync, transaction bool
-	}{
-		{"vvvvv", false, false},
-		{"vvvvv", true, true},
-		{"ovvv", true, true},
-		{"vvv", true, false},
-	} {
-		e := servingCluster(t, want.servers,
-			func(o *nodeOptions) { o.replica.QuorumSync = want.quorumSync })
-		n := e.nodes[1]
-		c := n.connect()
-		before := n.r.Applied()
-		n.sync(c, 1)
-		assert.True(t, n.hasAnswered(c, 1), "answered: %+v", want)
-		assert.Equal(t, want.transaction, n.r.Applied() > before, "a transaction: %+v", want)
-	}
-}
-
 func TestMemberSendsKeptClientsAwayOnRequest(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	n := e.nodes[1]

@@ -94,22 +94,6 @@ func TestOutputsDescribeTheirRequests(t *testing.T) {
 	}, outs, "outputs")
 }
 
-func TestSyncsOfOneBatchShareABarrier(t *testing.T) {
-	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
-	c := f.connect("a")
-	f.submit(c, 1, proto.OpSync, readOf("/"))
-	f.submit(c, 2, proto.OpSync, readOf("/"))
-	assert.False(f.t, f.r.HasReadyRequests(), "ready before the commit")
-	f.r.EndBatch()
-	f.submit(c, 3, proto.OpSync, readOf("/"))
-	assert.Equal(f.t, proto.Zxid(3), f.r.Proposed(), "proposed")
-	f.want(f.commit(), "a: reply 1 OK 0x2", "a: reply 2 OK 0x2", "a: reply 3 OK 0x3")
-	f.endRole(0)
-	f.leadAgain()
-	f.submit(f.resume("b", c.Session), 4, proto.OpSync, readOf("/"))
-	f.want(f.commit(), "b: reply 4 OK 0x100000001")
-}
-
 func TestAuditGetsWritesOfClosedConnections(t *testing.T) {
 	for _, audit := range []bool{false, true} {
 		f := standaloneFixture(t, func(o *Options) { o.Audit = audit })
@@ -299,16 +283,13 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 }
 
 func TestFormerNamesStillWork(t *testing.T) {
-	f := leaderFixture(t, func(o *Options) { o.QuorumSync = true })
+	f := newFixture(t)
 	c := f.connect("a")
 	f.submit(c, 1, proto.OpExists, readOf("/"))
 	assert.True(f.t, f.r.Unsettled(), "unsettled")
 	f.want(f.sentDuring(f.r.Settle), "a: reply 1 OK 0x1")
-	f.submit(c, 2, proto.OpSync, readOf("/"))
-	f.r.EndTurn()
-	f.submit(c, 3, proto.OpSync, readOf("/"))
-	f.submit(c, 4, proto.OpSetData, setDataOf("/"))
-	f.want(f.commit(), "a: reply 2 OK 0x2", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4")
+	f.submit(c, 2, proto.OpSetData, setDataOf("/"))
+	f.want(f.commit(), "a: reply 2 OK 0x2")
 	assert.Len(f.t, f.r.TakeFired(), 1, "fired")
 	require.NoError(f.t, f.r.Unproven())
 	assert.Empty(f.t, f.r.TakeEtcdDeliveries(), "deliveries")

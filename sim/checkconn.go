@@ -72,7 +72,7 @@ func (c *clientConn) checkOutput(o *replica.Output) {
 	switch {
 	case !o.Reply:
 	case o.Op != proto.OpCreateSession:
-		if o.Op == proto.OpSync && c.h.w.o.QuorumSync && cl != nil {
+		if o.Op == proto.OpSync && cl != nil {
 			c.h.checkConfirmed("a sync", p.unanswered[0].at)
 		}
 		p.unanswered = p.unanswered[1:]

@@ -504,9 +504,7 @@ func (c *client) lock() {
 func (c *client) sync(key int) {
 	body := proto.PathRequest{Path: c.w.path(key)}
 	c.send(request{op: proto.OpSync, key: key}, body.Append(nil))
-	// Without a quorum, a leader that has been replaced knows nothing of later commits.
-	isNewest := c.w.hosts[c.e.peer.node].entered >= c.w.check.epoch
-	c.get(key, false, c.w.o.QuorumSync || isNewest)
+	c.get(key, false, true)
 }
 
 func (c *client) send(r request, body []byte) {

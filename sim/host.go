@@ -261,7 +261,6 @@ func (h *Host) replicaOptions() replica.Options {
 		ServerID:          h.id,
 		KeySeed:           h.keySeed(),
 		DerivedPasswords:  h.derivesPasswords(),
-		QuorumSync:        h.w.o.QuorumSync,
 		Tick:              h.w.o.Tick,
 		MinSessionTimeout: minSessionTimeout,
 		MaxSessionTimeout: maxSessionTimeout,

@@ -48,7 +48,7 @@ func (c *checker) record(cl *client, r *request, n *node, err proto.ErrCode) {
 	}
 	switch r.op {
 	case proto.OpGetData:
-		if n == nil || !r.afterSync || !c.w.o.QuorumSync || err == proto.ErrNoAuth {
+		if n == nil || !r.afterSync || err == proto.ErrNoAuth {
 			return
 		}
 	case proto.OpSetData, proto.OpDelete, proto.OpCreate2:

@@ -214,7 +214,6 @@ func randomOptions(r random) Options {
 	o.Pipeline = r.oneOf(1, 2, 5, 20)
 	o.Think = Time(r.oneOf(2, 5, 20, 50, 100)) * Millisecond
 	o.calmThink = Time(o.Clients) * 10 * Millisecond
-	o.QuorumSync = !r.chance(4)
 	o.LogSync = !r.chance(4)
 	o.Tick = proto.Millis(r.oneOf(100, 200, 500))
 	o.InitLimit = r.oneOf(5, 10)

@@ -7,7 +7,7 @@ import "testing"
 func holdObserversSync(t testing.TB, seed uint64) (*script, *client) {
 	s := newScript(t, seed, func(o *Options) {
 		o.Observers, o.ObserverMasters, o.Clients = 1, true, 3
-		o.QuorumSync, o.SyncLimit, o.SessionTimeout = false, 1000, 30_000
+		o.SyncLimit, o.SessionTimeout = 1000, 30_000
 	})
 	leader, observer := s.currentLeader(), s.observerOfMaster()
 	master := s.hosts[observer.leaderLink.e.peer.node]

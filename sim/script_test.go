@@ -202,26 +202,24 @@ func (s *script) finish() {
 
 // A sync must be answered in an epoch without transactions, because there is nothing to wait for.
 func syncInAnEpochWithoutTransactions(t testing.TB) {
-	for _, quorumSync := range []bool{false, true} {
-		s := newScript(t, 1, func(o *Options) { o.QuorumSync = quorumSync })
-		c := s.clients[0]
-		s.write(c, 0)
-		for range 3 { // each time at the leader and at a follower
-			s.currentLeader().Crash(false)
-			s.await("another leader", s.allServing)
-			s.hosts[2].start()
-			s.await("service", s.allServing)
-			s.move(c, s.currentLeader())
-			s.sync(c)
-			s.move(c, s.others(s.currentLeader())[0])
-			s.sync(c)
-			for _, h := range s.hosts {
-				h.start()
-			}
-			s.await("service", s.allServing)
+	s := newScript(t, 1, func(*Options) {})
+	c := s.clients[0]
+	s.write(c, 0)
+	for range 3 { // each time at the leader and at a follower
+		s.currentLeader().Crash(false)
+		s.await("another leader", s.allServing)
+		s.hosts[2].start()
+		s.await("service", s.allServing)
+		s.move(c, s.currentLeader())
+		s.sync(c)
+		s.move(c, s.others(s.currentLeader())[0])
+		s.sync(c)
+		for _, h := range s.hosts {
+			h.start()
 		}
-		s.finish()
+		s.await("service", s.allServing)
 	}
+	s.finish()
 }
 
 // Many clients of one server watch many nodes in several ways and remove some of the watches. They

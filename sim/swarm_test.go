@@ -29,7 +29,6 @@ var switches = []struct {
 	{"read-only mode", func(o *Options) bool { return o.ReadOnly }},
 	{"local sessions", func(o *Options) bool { return o.LocalSessions }},
 	{"secret passwords", func(o *Options) bool { return o.passwords != derivedPasswords }},
-	{"syncs by a quorum", func(o *Options) bool { return o.QuorumSync }},
 	{"synchronisation from the log", func(o *Options) bool { return o.LogSync }},
 	{"forced snapshots", func(o *Options) bool { return o.SnapSync }},
 	{"one synchronisation at a time", func(o *Options) bool { return o.OneSync }},

@@ -15,7 +15,7 @@ type Options struct {
 	Keys                       int  // number of nodes that clients use
 	Pipeline                   int  // maximum number of pending requests of a client
 	Think                      Time // average time between the requests of a client
-	QuorumSync, LogSync        bool
+	LogSync                    bool
 	EtcdUsers                  int // users of the etcd API; 0: the API is off
 	LocalSessions              bool
 	Reconfigure                Time // average time between reconfigurations, or 0
@@ -71,7 +71,6 @@ func DefaultOptions() Options {
 		Keys:            4,
 		Pipeline:        3,
 		Think:           20 * Millisecond,
-		QuorumSync:      true,
 		LogSync:         true,
 		Tick:            200,
 		InitLimit:       10,

@@ -99,6 +99,7 @@ func (l *Leader) checkRound() {
 	}
 	l.quorumCheck.confirmed = l.quorumCheck.running
 	l.ready.Confirmed = l.quorumCheck.confirmed
+	l.releaseSyncs(func(s unconfirmedSync) bool { return s.ticket <= l.quorumCheck.confirmed })
 	l.releaseHeldBack()
 	if l.quorumCheck.issued > l.quorumCheck.confirmed {
 		l.startRound()

@@ -30,6 +30,7 @@
 //	discovery.go           the leader's side of discovery
 //	sync.go, commitlog.go  the leader's side of synchronisation; the recent transactions in memory
 //	broadcast.go           the leader's side of broadcast
+//	syncrequest.go         the leader's answers to clients' sync requests
 //	learner.go, follow.go  a follower or observer, in all three phases
 //	observermaster.go      a follower that serves observers
 //	oracle.go              the oracle of a two-server ensemble

@@ -40,12 +40,12 @@ type LearnerCounts struct {
 	SyncedFollowers    int // followers that have the history of the epoch
 	NonVotingFollowers int // those that are not participants of the committed configuration
 	SyncedObservers    int
-	PendingSyncs       int // sync requests that wait for a commit
+	PendingSyncs       int // sync requests that wait for a quorum or a commit
 }
 
 // LearnerCounts counts the leader's learners.
 func (l *Leader) LearnerCounts() LearnerCounts {
-	c := LearnerCounts{Learners: len(l.peers)}
+	c := LearnerCounts{Learners: len(l.peers), PendingSyncs: len(l.syncs)}
 	for i := range l.responses {
 		if l.responses[i].packet.Type == proto.PacketSync {
 			c.PendingSyncs++

@@ -107,14 +107,13 @@ func runSeed(t *testing.T, seed uint64) {
 
 // settings are the switches of a chaos run, and the guarantees that follow from them.
 type settings struct {
-	members    int
-	etcdFlags  bool // the members run "zebu etcd"
-	quorumSync bool // a read after a sync is linearizable
-	leases     bool // the members have leases and claims for sessions
-	local      bool // a new session is local, until it creates an ephemeral node
-	readOnly   bool // a member without a leader serves reads
-	audit      bool // the members' logs have a line for each write
-	loopback   bool // the members have no network namespaces, and serve no metrics
+	members   int
+	etcdFlags bool // the members run "zebu etcd"
+	leases    bool // the members have leases and claims for sessions
+	local     bool // a new session is local, until it creates an ephemeral node
+	readOnly  bool // a member without a leader serves reads
+	audit     bool // the members' logs have a line for each write
+	loopback  bool // the members have no network namespaces, and serve no metrics
 	// recoveryLimit limits each wait for the members. The default is healLimit.
 	recoveryLimit time.Duration
 	lines         []string // for zoo.cfg; they replace those with the same key
@@ -122,7 +121,7 @@ type settings struct {
 
 func drawSettings(seed uint64, r *rand.Rand) settings {
 	// The fourth member of a zoo.cfg leaves three voters when it is an observer or removed.
-	s := settings{members: 4, quorumSync: r.IntN(4) != 0}
+	s := settings{members: 4}
 	s.leases = seed%5 != 0 // otherwise the members have ZooKeeper's timing
 	s.audit = seed%3 == 1
 	if seed%2 == 0 {
@@ -176,7 +175,6 @@ func newChaosRun(t *testing.T, set settings, program *peers.Zebu) *chaosRun {
 	lines := []string{
 		"tickTime=200", "initLimit=50", "syncLimit=10", "preAllocSize=1024",
 		fmt.Sprint("maxSessionTimeout=", survivorTimeout.Milliseconds()),
-		fmt.Sprint("zebu.sync.quorum=", set.quorumSync),
 		strings.TrimPrefix(peertest.SuperDigest, "zookeeper."), // "zebu etcd" takes no properties
 	}
 	var network *peertest.NamespaceNetwork

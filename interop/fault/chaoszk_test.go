@@ -244,10 +244,7 @@ func (p *pipeliner) draw() (calls []*call, requests []request) {
 			c.kind = failingWrite
 			requests = append(requests, p.setRegister(c))
 		case 5, 6:
-			c.kind = staleRead
-			if p.quorumSync {
-				c.kind = freshRead
-			}
+			c.kind = freshRead
 			requests = append(requests, syncRequest, p.readRegister(c))
 		default:
 			c.kind = staleRead

@@ -17,7 +17,7 @@ import (
 // startScenario starts the members and the load of a chaos run, for a test that makes its own
 // faults. It returns nil if the test has run in another process.
 func startScenario(t *testing.T, set settings) *chaosRun {
-	set.quorumSync, set.leases = true, true
+	set.leases = true
 	set.recoveryLimit = peertest.RecoveryLimit
 	set.lines = []string{"initLimit=20", "syncLimit=5", "snapCount=2000"}
 	s := newChaosRun(t, set, peertest.Zebu(t))

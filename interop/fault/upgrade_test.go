@@ -34,11 +34,11 @@ func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
 	released, err := release.Build(t.Context())
 	peertest.RequirePeer(t, err)
 	set := settings{
-		members:    3,
-		etcdFlags:  etcdFlags,
-		quorumSync: true,
-		leases:     release.Version != "0.1.0",
-		lines:      []string{"snapCount=2000", peers.EarlyCommitLine(true)},
+		members:   3,
+		etcdFlags: etcdFlags,
+		leases:    release.Version != "0.1.0",
+		// Releases up to 0.9.0 need zebu.sync.quorum for linearizable reads.
+		lines: []string{"snapCount=2000", "zebu.sync.quorum=true", peers.EarlyCommitLine(true)},
 	}
 	s := newChaosRun(t, set, released)
 	if s == nil {

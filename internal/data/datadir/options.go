@@ -77,7 +77,6 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 		ReapInterval:      proto.Millis(cfg.Tree.ContainerCheck.Milliseconds()),
 		ReapPerCheck:      cfg.Tree.ContainerPerMinute,
 		ReapPerMinute:     cfg.Tree.ContainerPerMinute,
-		QuorumSync:        cfg.Quorum.SyncQuorum,
 		Etcd:              cfg.Etcd.Addr.IsSet(),
 		AllEtcd:           cfg.Etcd.Member,
 		SyncLimit:         cfg.Quorum.SyncLimit,

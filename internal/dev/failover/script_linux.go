@@ -58,7 +58,7 @@ func runScript(setup Setup, scenario Scenario) map[Figure]float64 {
 	})
 	if setup.ZooKeeper {
 		setup.Tuning = []string{fmt.Sprint("reconfigEnabled=", reconfigures), "skipACL=yes",
-			fmt.Sprint("zebu.sync.quorum=", s.Reads(lab.ReadQuorum)), "maxClientCnxns=0"}
+			"maxClientCnxns=0"}
 	}
 	r := &run{cluster: startCluster(setup, scenario)}
 	if reconfigures && !setup.ZooKeeper {

@@ -48,7 +48,7 @@ func NewFaultCluster(
 	t.Helper()
 	e := NewEmptyEnsemble(t,
 		fmt.Sprint("tickTime=", faultTick.Milliseconds()), fmt.Sprint("syncLimit=", faultSyncLimit),
-		"initLimit=20", "maxSessionTimeout=60000", "snapCount=2000", "zebu.sync.quorum=true")
+		"initLimit=20", "maxSessionTimeout=60000", "snapCount=2000")
 	e.Lines = append(e.Lines, lines...)
 	e.OmitClientAddrs = true
 	for range n {

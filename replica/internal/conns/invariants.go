@@ -61,7 +61,7 @@ func (t *Table) checkUnfinishedWrites() error {
 		}
 	}
 	for c := range t.All {
-		queued := inQueue[c.ID] + len(c.awaitingLeader)
+		queued := inQueue[c.ID] + len(c.syncs) + len(c.awaitingLeader)
 		if c.submitted-c.completed != uint64(queued) {
 			return fmt.Errorf("session %v submitted %d writes and completed %d, but %d are queued",
 				c.Session, c.submitted, c.completed, queued)

@@ -78,6 +78,7 @@ func (x Exclusive) SuspendOrClose(epoch proto.Epoch) {
 		}
 	}
 	x.pending.clear()
+	x.suspendSyncs()
 	x.bodies = nil
 	x.toResend = nil
 }

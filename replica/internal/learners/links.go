@@ -18,6 +18,8 @@ type Link struct {
 	// Revalidations counts this learner's requests to resume a session (REVALIDATE) whose responses
 	// wait for a confirmed ticket.
 	Revalidations int
+	// LastWrite is the zxid of the last ZooKeeper request that this link has forwarded, or 0.
+	LastWrite proto.Zxid
 
 	open bool
 }

@@ -143,7 +143,6 @@ func (r *rig) iterate() (worked bool) {
 			worked = true
 			r.plan(&it)
 		}
-		r.replica.EndBatch()
 	}
 	for ; len(r.txns) > 0 && !r.holdsCommit; r.txns = r.txns[1:] {
 		worked = true
