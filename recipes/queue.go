@@ -120,7 +120,7 @@ func (q *queue) put(ctx context.Context, prefix string, data []byte) error {
 			return conn.Create(prefix, data, zk.FlagSequence, q.c.acl)
 		})
 		// An item past the end stays, because a consumer may already have it.
-		seq, err := parseCreated(prefix, created, err)
+		seq, err := parseCreated(prefix, created, q.c.explainRefusal(ctx, q.entries, err))
 		q.isFarFromEnd.Store(err == nil && seq < lastSequence/2)
 		if errors.Is(err, zk.ErrNoNode) {
 			err = q.c.ensure(ctx, q.entries)

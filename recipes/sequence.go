@@ -39,7 +39,7 @@ func (s *Sequence) Next(ctx context.Context) (int64, error) {
 		if err == nil {
 			s.c.removeAsync(created)
 		}
-		n, err := parseCreated(prefix, created, err)
+		n, err := parseCreated(prefix, created, s.c.explainRefusal(ctx, s.dir, err))
 		switch {
 		case err == nil:
 			return int64(n), nil

@@ -1,7 +1,9 @@
 package recipes
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -10,8 +12,9 @@ import (
 )
 
 // A server counts the children that a directory has ever had, in 32 bits. That count is the next
-// sequence number, and it stops at lastSequence. All later children get lastSequence again. Apache
-// ZooKeeper gives negative numbers instead while other creations are in progress.
+// sequence number, and it stops at lastSequence. zebu then refuses sequential children. Apache
+// ZooKeeper gives them lastSequence again, or negative numbers while other creations are in
+// progress.
 const lastSequence = math.MaxInt32
 
 var errSequenceEnd = errors.New("the directory has used up its sequence numbers: stop its " +
@@ -27,6 +30,22 @@ func isPastEnd(seq int32) bool { return seq == lastSequence || seq < 0 }
 func isExhausted(dir *zk.Stat) bool {
 	created := (uint32(dir.Cversion) + uint32(dir.NumChildren)) / 2
 	return created >= lastSequence
+}
+
+// explainRefusal takes the error of a sequential create in dir, and replaces it if the cause is the
+// end of the numbers. zebu returns the same error for other limits.
+func (c *Client) explainRefusal(ctx context.Context, dir string, err error) error {
+	if !errors.Is(err, zk.ErrBadArguments) {
+		return err
+	}
+	stat, readErr := c.exists(ctx, dir)
+	switch {
+	case errors.Is(readErr, zk.ErrNoAuth): // a producer needs no right to read
+		return fmt.Errorf("%w, probably because %w", err, errSequenceEnd)
+	case stat != nil && isExhausted(stat):
+		return errSequenceEnd
+	}
+	return err
 }
 
 // parseCreated returns the sequence number in the result of creating a node at prefix.

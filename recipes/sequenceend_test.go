@@ -133,6 +133,14 @@ func TestQueuesAndSequenceAtTheEndOfTheNumbers(t *testing.T) {
 	}
 }
 
+// TestRefusalWithNumbersLeft covers other causes of the error that zebu returns at the end.
+func TestRefusalWithNumbersLeft(t *testing.T) {
+	t.Parallel()
+	c := startAged(t, agedNode{"/young", 0, 5})(Options{})
+	err := c.explainRefusal(testContext(t), "/young", zk.ErrBadArguments)
+	assert.Equal(t, zk.ErrBadArguments, err)
+}
+
 // TestCacheAtTheEndOfTheNumbers covers a directory whose pzxid no longer shows a creation.
 func TestCacheAtTheEndOfTheNumbers(t *testing.T) {
 	t.Parallel()

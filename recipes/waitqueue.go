@@ -198,7 +198,7 @@ func (q *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 			}
 			continue
 		case !transient(err):
-			return "", err
+			return "", q.c.explainRefusal(ctx, q.dir, err)
 		}
 		// Look for the node even if s has ended, because the ZooKeeper session may still exist.
 		name, err := q.findLostNode(ctx, prefix, false)

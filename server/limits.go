@@ -1,6 +1,9 @@
 package server
 
-import "zebu/internal/access/limit"
+import (
+	"zebu/internal/access/limit"
+	"zebu/internal/incident"
+)
 
 // Limits returns the limits for clients, which both APIs share.
 func (a *etcdAPI) Limits() *limit.Limiter { return a.env.Limits }
@@ -15,6 +18,20 @@ func (l *loop) reportEphemerals() {
 			}
 		}
 		l.env.Limits.Ephemerals.Report(&who, limit.Refused)
+	}
+}
+
+// reportExhausted reports the nodes below which a sequential create was refused.
+func (l *loop) reportExhausted() {
+	for _, path := range l.replica.TakeExhausted() {
+		l.env.Incidents.RecordRepeated(incident.Limit, "", path, func() incident.Event {
+			return incident.Event{
+				Paths: []string{path},
+				Text: incident.Quote(path) + " has used up its sequence numbers, so sequential " +
+					"creates fail: stop its clients and recreate it, or use another path " +
+					"(docs/reference/recipes.md#sequence-number-exhaustion)",
+			}
+		})
 	}
 }
 

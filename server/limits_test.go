@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
+	"zebu/znode"
 )
 
 func startLimited(t *testing.T, limits conf.ClientLimits) *Server {
@@ -182,4 +184,33 @@ func TestEphemeralLimitThroughAFollower(t *testing.T) {
 		createEphemeral(1, "/e"), existsWatch(2, "/c"), existsWatch(3, "/d"),
 	}, proto.OK, proto.ErrNoNode, proto.OK)
 	requireLimitEvent(t, leader.Server, conf.EphemeralsKey+"=2: a request was refused")
+}
+
+func TestUsedUpSequenceIsRefusedAndRecorded(t *testing.T) {
+	cfg := zktest.Config(t)
+	cfg.Tree.Digest = false // the test changes the tree behind the planner
+	s, _ := startServer(t, cfg)
+	c := newClient(t, s)
+	c.Must(1, proto.OpCreate, zktest.Create("/locks", 0))
+	s.loop.doOrStop(func(l loopState) error {
+		s.state.Lock()
+		defer s.state.Unlock()
+		hdr := proto.TxnHeader{Type: proto.OpCreate, Zxid: l.replica.Applied()}
+		txn := proto.CreateTxn{
+			Path:           "/locks/old",
+			ACL:            zktest.OnlyFor(proto.PermAll),
+			ParentCVersion: math.MaxInt32,
+		}
+		return l.replica.Tree().Apply(&hdr, txn.Append(nil), new(znode.Result))
+	})
+	code, _ := c.Call(2, proto.OpCreate, zktest.Create("/locks/a-", proto.EphemeralSequential))
+	require.Equal(t, proto.ErrBadArguments, code)
+	var events []incident.Event
+	wait.Until(t, "an event", func() bool {
+		events = s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{incident.Limit}})
+		return len(events) > 0
+	})
+	require.Equal(t, []string{"/locks"}, events[0].Paths)
+	require.Contains(t, events[0].Text, "has used up its sequence numbers")
+	require.Contains(t, events[0].Text, "recreate it")
 }

@@ -218,6 +218,7 @@ func (l *loop) finish(blocked bool) {
 		l.env.Metrics.QuotaExceededErrorPerNamespace.Add(ns, 1)
 	}
 	l.reportEphemerals()
+	l.reportExhausted()
 	l.obeyLimits()
 	l.proposed.Store(int64(l.replica.Proposed()))
 	if counts := l.replica.LeaseCounts(); counts != *l.leases.Load() {

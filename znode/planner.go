@@ -1,6 +1,9 @@
 package znode
 
 import (
+	"cmp"
+	"math"
+	"slices"
 	"strings"
 
 	"zebu/internal/orders"
@@ -48,6 +51,7 @@ type Planner struct {
 
 	overQuota []string    // see [Planner.TakeOverQuota]
 	overLimit []OverLimit // see [Planner.TakeOverLimit]
+	exhausted []string    // see [Planner.TakeExhausted]
 
 	removalWork removalWork
 }
@@ -238,6 +242,9 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	}
 	path := c.Path
 	if c.Flags.Sequential() {
+		if err := p.checkSequence(parentPath, &parent); err != proto.OK {
+			return dst, op, err
+		}
 		path = p.sequential(path, parent.cversion)
 	}
 	switch {
@@ -318,6 +325,27 @@ func appendCreate(
 		ParentCVersion: cversion,
 	}
 	return t.Append(dst)
+}
+
+// checkSequence checks that a parent has a sequence number left. The counter stops at its maximum,
+// so all further children would get the same number. The error is one that every client knows, and
+// that none retries.
+func (p *Planner) checkSequence(path string, parent *state) proto.ErrCode {
+	if parent.cversion < math.MaxInt32 {
+		return proto.OK
+	}
+	path = cmp.Or(path, "/")
+	if !slices.Contains(p.exhausted, path) {
+		p.exhausted = append(p.exhausted, strings.Clone(path))
+	}
+	return proto.ErrBadArguments
+}
+
+// TakeExhausted returns the nodes that have had no sequence number for a child since the last call.
+func (p *Planner) TakeExhausted() []string {
+	paths := p.exhausted
+	p.exhausted = nil
+	return paths
 }
 
 // sequential returns path with n appended as ten digits. The result is valid until the next call.

@@ -39,24 +39,42 @@
 > stat /q
 czxid 1 mzxid 1 pzxid 7 ctime 1 mtime 1 version 0 cversion 6 aversion 0 owner 0 length 0 children 4
 
-# The counter is an int32. It never decreases, so after an overflow the name stays the same.
+# The counter is an int32, and stops at its maximum. Sequential creates then fail, whatever their
+# prefix or mode, and also while the create that took the last number is outstanding.
 > log create /q/far version=2147483646
 8 OK /q/far: czxid 8 mzxid 8 pzxid 8 ctime 8 mtime 8 version 0 cversion 0 aversion 0 owner 0 length 0 children 0
   created /q/far (31:world:anyone)
   children /q (31:world:anyone)
+> 1 multi create /q/a- mode=2 ; create /q/b- mode=2
+9 multi create /q/a-2147483646 parentCVersion 2147483647; error BADARGUMENTS
 > 1 create /q/n- mode=2
-9 create /q/n-2147483646 parentCVersion 2147483647
+10 create /q/n-2147483646 parentCVersion 2147483647
 > 1 create /q/n- mode=2
-10 create /q/n-2147483647 parentCVersion -2147483648
-> 1 create /q/n- mode=2
-11 error NODEEXISTS
+11 error BADARGUMENTS
+> 1 create /q/other- mode=3
+12 error BADARGUMENTS
 > apply
-9 OK /q/n-2147483646: czxid 9 mzxid 9 pzxid 9 ctime 9 mtime 9 version 0 cversion 0 aversion 0 owner 0 length 0 children 0
+9 BADARGUMENTS
+  - error OK
+  - error BADARGUMENTS
+10 OK /q/n-2147483646: czxid 10 mzxid 10 pzxid 10 ctime 10 mtime 10 version 0 cversion 0 aversion 0 owner 0 length 0 children 0
   created /q/n-2147483646 (31:world:anyone)
   children /q (31:world:anyone)
-10 OK /q/n-2147483647: czxid 10 mzxid 10 pzxid 10 ctime 10 mtime 10 version 0 cversion 0 aversion 0 owner 0 length 0 children 0
-  created /q/n-2147483647 (31:world:anyone)
+11 BADARGUMENTS
+12 BADARGUMENTS
+> 1 create /q/other- mode=2
+13 error BADARGUMENTS
+
+# Other creates still work, and do not restart the counter.
+> 1 create /q/named
+14 create /q/named parentCVersion -2147483648
+> 1 create /q/other- mode=2
+15 error BADARGUMENTS
+> apply
+13 BADARGUMENTS
+14 OK /q/named: czxid 14 mzxid 14 pzxid 14 ctime 14 mtime 14 version 0 cversion 0 aversion 0 owner 0 length 0 children 0
+  created /q/named (31:world:anyone)
   children /q (31:world:anyone)
-11 NODEEXISTS
+15 BADARGUMENTS
 > stat /q
-czxid 1 mzxid 1 pzxid 9 ctime 1 mtime 1 version 0 cversion -9 aversion 0 owner 0 length 0 children 7
+czxid 1 mzxid 1 pzxid 10 ctime 1 mtime 1 version 0 cversion -9 aversion 0 owner 0 length 0 children 7

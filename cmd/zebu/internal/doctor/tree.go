@@ -28,8 +28,8 @@ var (
 		"Delete old children, or spread them over several parents. " +
 			"Java clients cannot list more than jute.maxbuffer, which is 1 MiB by default."}
 	fewSequenceNumbersLeft = rule{Warning, "limits",
-		"When they run out, locks can have two holders and queues fail. Delete the node while " +
-			"its clients are stopped. See docs/reference/recipes.md#sequence-number-exhaustion."}
+		"When they run out, locks and queues fail. Delete the node while its clients are " +
+			"stopped. See docs/reference/recipes.md#sequence-number-exhaustion."}
 	fewVersionsLeft = rule{Warning, "limits",
 		"The version turns negative at 2^31, and wraps around at 2^32. If applications rely on " +
 			"its order, delete and recreate the node. See " +
