@@ -304,6 +304,15 @@ func (c *Catalog) sync(ctx context.Context) {
 	}
 }
 
+// isSynchronised reports whether the catalog contains a state that a leader has confirmed. An
+// earlier one can be empty, or of any age.
+func (c *Catalog) isSynchronised() bool {
+	changes, ok := c.source.FirstSync()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return ok && c.seen >= changes
+}
+
 // service returns a service and its index. A service that does not exist has no instances, but it
 // has an index. Case matters only if there are instances under exactly this name.
 //

@@ -64,6 +64,8 @@ func (z *zone) answer(r *dns.Msg, size int) *dns.Msg {
 	case q.Qclass != dns.ClassINET, q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR,
 		!dns.IsSubDomain(domain+".", name):
 		m.Authoritative, m.Rcode = false, dns.RcodeRefused
+	case !z.c.isSynchronised():
+		m.Authoritative, m.Rcode = false, dns.RcodeServerFailure
 	case q.Qtype == dns.TypeANY:
 		// RFC 8482: a minimal answer, because a full one would allow amplification attacks.
 		m.Answer = []dns.RR{&dns.HINFO{Hdr: z.header(q.Name, dns.TypeHINFO), Cpu: "RFC8482"}}

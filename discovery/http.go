@@ -3,6 +3,7 @@ package discovery
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"sync/atomic"
@@ -21,6 +22,17 @@ const (
 	// catchUpInterval is how often a request checks whether this server has reached the index that
 	// the client has from another server.
 	catchUpInterval = 50 * time.Millisecond
+	// maxLeaderAbsence is how long a server answers without a leader, which covers an election.
+	maxLeaderAbsence = 3 * time.Second
+)
+
+// Consul's clients look for the first words of these errors.
+//
+//nolint:staticcheck // Consul's sentence
+var (
+	errNoLeader        = errors.New("No cluster leader: ask another server, or add the parameter stale")
+	errNotSynchronised = errors.New("No cluster leader has synchronised this server since its " +
+		"start: ask another server")
 )
 
 const notImplemented = "zebu supports only service lookups, see docs/discovery.md: there is no " +
@@ -97,7 +109,10 @@ func (h *handler) poll(
 		}
 	}
 	if q.index == 0 {
-		h.c.sync(r.Context())
+		if _, err := h.prepare(r.Context(), q.stale); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
 		h.write(w, read(q))
 		return
 	}
@@ -111,17 +126,35 @@ func (h *handler) poll(
 		http.Error(w, "too many blocking queries", http.StatusTooManyRequests)
 		return
 	}
-	a, ok := h.await(r.Context(), q, name, func() answer { return read(q) })
-	if ok {
-		h.write(w, a)
+	a, err := h.await(r.Context(), q, name, func() answer { return read(q) })
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
 	}
+	h.write(w, a)
+}
+
+// prepare brings the catalog up to date, and returns an error if a query must not be answered from
+// it. A query that waits must call it again after validFor.
+func (h *handler) prepare(ctx context.Context, stale bool) (validFor time.Duration, err error) {
+	h.c.sync(ctx)
+	_, missing := h.c.source.Leader()
+	switch {
+	case !h.c.isSynchronised():
+		return 0, errNotSynchronised
+	case stale:
+		return maxWait, nil
+	case missing >= maxLeaderAbsence:
+		return 0, errNoLeader
+	}
+	return maxLeaderAbsence - missing, nil
 }
 
 // await returns the first answer that differs from the one that the client knows, or the current
-// one when the time is over. It returns false if the client has gone.
+// one when the time is over. It fails as prepare does, or if the client has gone.
 func (h *handler) await(
 	ctx context.Context, q *query, name string, read func() answer,
-) (a answer, ok bool) {
+) (answer, error) {
 	changes := h.c.subscribe(name)
 	defer changes.close()
 	timer := time.NewTimer(q.withJitter())
@@ -130,27 +163,29 @@ func (h *handler) await(
 	for {
 		changed := changes.next()
 		behind := h.c.source.Applied() < q.index
-		h.c.sync(ctx)
-		a = read()
-		var again <-chan time.Time
+		pause, err := h.prepare(ctx, q.stale)
+		if err != nil {
+			return answer{}, err
+		}
+		a := read()
 		switch {
 		case behind:
 			// The client knows a later state from another server.
-			again = time.After(catchUpInterval)
+			pause = catchUpInterval
 		case known == nil && a.index != q.index, known != nil && !bytes.Equal(a.body, known):
-			return a, true
+			return a, nil
 		default:
 			known = a.body
 		}
 		select {
 		case <-changed:
-		case <-again:
+		case <-time.After(pause):
 		case <-timer.C:
-			return a, true
+			return a, nil
 		case <-h.stopping:
-			return a, true
+			return a, nil
 		case <-ctx.Done():
-			return a, false
+			return a, ctx.Err()
 		}
 	}
 }

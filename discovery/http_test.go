@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/miekg/dns"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -220,13 +221,93 @@ func TestPollsEndWithTheServer(t *testing.T) {
 	})
 }
 
+// lookups has a request for each route that reads the catalog.
+var lookups = []string{
+	"/v1/catalog/services", "/v1/catalog/service/web", "/v1/health/service/web",
+	"/v1/health/checks/web", "/v1/health/state/any", "/prometheus/targets",
+}
+
+func (h *testHandler) expectLookups(want int, query string) {
+	h.t.Helper()
+	for _, path := range lookups {
+		assert.Equal(h.t, want, h.do(http.MethodGet, path+query).Code, path+query)
+	}
+}
+
 func TestWithoutLeader(t *testing.T) {
-	f := newTestTree(t)
-	f.leader = ""
-	s := newTestHandler(t, f)
-	w := s.do(http.MethodGet, "/v1/catalog/services")
-	h := w.Header()
-	assert.Equal(t, 200, w.Code)
-	assert.Equal(t, "false", h.Get("X-Consul-KnownLeader"))
-	assert.Equal(t, "1500", h.Get("X-Consul-LastContact"))
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestTree(t)
+		f.setLeaderLost(time.Now())
+		s := newTestHandler(t, f)
+		time.Sleep(2999 * time.Millisecond)
+		s.expectLookups(200, "")
+		h := s.do(http.MethodGet, "/v1/catalog/services").Header()
+		assert.Equal(t, "false", h.Get("X-Consul-KnownLeader"))
+		assert.Equal(t, "2999", h.Get("X-Consul-LastContact"))
+
+		time.Sleep(time.Millisecond)
+		s.expectLookups(500, "")
+		s.expectLookups(500, "?index=1")
+		s.expectLookups(500, "?stale=false")
+		s.expectLookups(200, "?stale")
+		code, _, body := s.get("/v1/status/leader")
+		assert.Equal(t, 200, code)
+		assert.Equal(t, `""`, body)
+
+		f.setLeaderLost(time.Time{})
+		s.expectLookups(200, "")
+	})
+}
+
+func TestLongPollWithoutLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestTree(t)
+		f.create("/services", "")
+		s := newTestHandler(t, f)
+		_, index, _ := s.get("/v1/catalog/services")
+		path := "/v1/catalog/services?index=" + strconv.Itoa(index)
+		current, stale := s.poll(path), s.poll(path+"&stale")
+		f.setLeaderLost(time.Now())
+		time.Sleep(2 * time.Second)
+		f.setLeaderLost(time.Time{})
+		time.Sleep(time.Minute + time.Second)
+		require.Empty(t, current, "an election has ended the query")
+
+		lost := time.Now()
+		f.setLeaderLost(lost)
+		assert.Contains(t, (<-current).body, "No cluster leader")
+		assert.Equal(t, maxLeaderAbsence, time.Since(lost))
+		assert.Equal(t, "{}", (<-stale).body)
+		assert.GreaterOrEqual(t, time.Since(lost), 3*time.Minute)
+	})
+}
+
+func TestBeforeTheFirstSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestTree(t)
+		f.unsynced = true
+		f.setLeaderLost(time.Now())
+		c, u := f.catalog(allPlaces...)
+		o := &Options{Datacenter: "dc1"}
+		s, z := &testHandler{t: t, h: &handler{c: c, o: o}}, &zone{c: c, o: o}
+		expectNoAnswers := func() {
+			t.Helper()
+			s.expectLookups(500, "")
+			s.expectLookups(500, "?stale")
+			m := z.answer(new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeA), 512)
+			assert.Equal(t, dns.RcodeServerFailure, m.Rcode)
+			assert.Empty(t, m.Ns, "a resolver would cache the failure as a missing name")
+		}
+		expectNoAnswers()
+
+		f.create("/services/web/a", curator("192.0.2.10", "80"))
+		f.unsynced, f.syncedAt = false, f.Changes()
+		f.setLeaderLost(time.Time{})
+		expectNoAnswers() // the catalog has not read the leader's tree yet
+		u.update()
+		s.expectLookups(200, "")
+
+		f.setLeaderLost(time.Now().Add(-time.Hour))
+		assert.Equal(t, "NOERROR, A 192.0.2.10", z.ask(t, "web.service.consul.", "A"))
+	})
 }

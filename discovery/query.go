@@ -28,6 +28,7 @@ type query struct {
 	passing    bool
 	pretty     bool
 	consistent bool
+	stale      bool // answer also without a leader
 }
 
 // unsupported are the parameters that filter an answer in Consul, but not here. They are errors,
@@ -52,9 +53,10 @@ func parseQuery(r *http.Request, datacenter string) (*query, error) {
 		wait:       defaultWait,
 		pretty:     isSet(v, "pretty"),
 		consistent: isSet(v, "consistent"),
+		stale:      isSet(v, "stale"),
 		passing:    isSet(v, "passing"),
 	}
-	if q.consistent && isSet(v, "stale") {
+	if q.consistent && q.stale {
 		return nil, errors.New("consistent and stale are mutually exclusive")
 	}
 	for _, t := range v["tag"] {

@@ -21,8 +21,11 @@ type Source interface {
 	Changes() uint64
 	// Applied returns the zxid of the last transaction that has been applied.
 	Applied() proto.Zxid
-	// Leader returns the address of the leader, or "" and for how long there has been none.
+	// Leader returns the address of the leader or "", and the time since the last contact with one.
 	Leader() (address string, missing time.Duration)
+	// FirstSync returns the value of Changes when the server first synchronised with a leader after
+	// its start, or false if it has not.
+	FirstSync() (changes uint64, ok bool)
 	// ReadPoint returns when everything that was committed before the call has been applied.
 	ReadPoint(ctx context.Context) error
 }

@@ -41,7 +41,10 @@ func newTarget(name string, i *Instance) target {
 // prometheusTargets answers with the enabled instances of the services in the parameters, or of all
 // services.
 func (h *handler) prometheusTargets(w http.ResponseWriter, r *http.Request) {
-	h.c.sync(r.Context())
+	if _, err := h.prepare(r.Context(), isSet(r.URL.Query(), "stale")); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
 	all, index := h.c.all()
 	isEmpty := func(name string) bool { return name == "" }
 	names := slices.DeleteFunc(r.URL.Query()["service"], isEmpty)

@@ -25,8 +25,11 @@ type testTree struct {
 	changed map[string]struct{}
 	all     bool
 	zxid    proto.Zxid
-	leader  string
 	wake    chan struct{}
+
+	leaderLost time.Time // zero while there is a leader
+	unsynced   bool
+	syncedAt   uint64
 }
 
 var (
@@ -38,7 +41,7 @@ var (
 )
 
 func newTestTree(t testing.TB) *testTree {
-	return &testTree{t: t, tree: znode.New(znode.Options{}), changed: map[string]struct{}{}, leader: "127.0.0.1:2888", wake: make(chan struct{}, 1)}
+	return &testTree{t: t, tree: znode.New(znode.Options{}), changed: map[string]struct{}{}, wake: make(chan struct{}, 1)}
 }
 
 func (tt *testTree) apply(op proto.OpCode, body []byte) {
@@ -114,11 +117,19 @@ func (tt *testTree) Applied() proto.Zxid {
 func (tt *testTree) Leader() (string, time.Duration) {
 	tt.mu.RLock()
 	defer tt.mu.RUnlock()
-	if tt.leader == "" {
-		return "", 1500 * time.Millisecond
+	if !tt.leaderLost.IsZero() {
+		return "", time.Since(tt.leaderLost)
 	}
-	return tt.leader, 0
+	return "127.0.0.1:2888", 0
 }
+
+func (tt *testTree) setLeaderLost(at time.Time) {
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	tt.leaderLost = at
+}
+
+func (tt *testTree) FirstSync() (uint64, bool) { return tt.syncedAt, !tt.unsynced }
 
 func (tt *testTree) ReadPoint(context.Context) error { return nil }
 

@@ -24,7 +24,6 @@ type TreeWatch struct {
 	env      *env.Env
 	state    *state.State
 	progress *health.Progress
-	service  *health.Service
 	clients  *clients.Set
 	loop     *loopHandle
 	etcd     *etcdAPI // gives the read points
@@ -40,6 +39,9 @@ type TreeWatch struct {
 
 	changes atomic.Uint64
 	applied atomic.Int64
+
+	contact   leaderContact          // kept from the first sync on
+	firstSync atomic.Pointer[uint64] // the value of changes at that time
 }
 
 // WatchTree watches all znodes at and below some paths, and their ancestors. It must be called
@@ -49,7 +51,6 @@ func (s *Server) WatchTree(paths []string) *TreeWatch {
 		env:      s.env,
 		state:    s.state,
 		progress: s.progress,
-		service:  s.service,
 		clients:  s.clients,
 		loop:     s.loop.loopHandle,
 		etcd:     s.etcdAPI,
@@ -94,6 +95,18 @@ func (w *TreeWatch) add(r *replica.Replica, fired []replica.TriggeredWatch) {
 	env.Signal(w.wake)
 }
 
+// recordContact records whether a member hears its leader. If nothing is watched, w is nil.
+func (w *TreeWatch) recordContact(m *replica.Member, now proto.Millis) {
+	switch {
+	case w == nil:
+	case w.firstSync.Load() != nil:
+		w.contact.update(m, now)
+	case m.Serving():
+		w.contact.update(m, now)
+		w.firstSync.Store(new(w.changes.Load()))
+	}
+}
+
 // covers reports whether a path is at, below or above one of the watched ones.
 func (w *TreeWatch) covers(path string) bool {
 	for _, p := range w.paths {
@@ -133,20 +146,30 @@ func (w *TreeWatch) Applied() proto.Zxid { return proto.Zxid(w.applied.Load()) }
 // ReadPoint implements discovery.Source.
 func (w *TreeWatch) ReadPoint(ctx context.Context) error { return w.etcd.ReadPoint(ctx) }
 
+// FirstSync implements discovery.Source. A standalone server needs none.
+func (w *TreeWatch) FirstSync() (changes uint64, ok bool) {
+	if at := w.firstSync.Load(); at != nil {
+		return *at, true
+	}
+	return 0, !w.loop.isMember()
+}
+
 // Leader implements discovery.Source. The address is that of the leader's quorum port. A standalone
 // server leads itself.
 func (w *TreeWatch) Leader() (address string, missing time.Duration) {
-	if now := w.env.Now(); w.progress.Stalled(now) {
-		return "", env.Duration(w.progress.Gap(now))
+	now := w.env.Now()
+	silence := w.contact.silence(now)
+	if w.progress.Stalled(now) {
+		return "", env.Duration(max(silence, w.progress.Gap(now)))
 	}
 	p := w.loop.role.Load()
 	if p == nil {
 		return clientAddr(w.clients).String(), 0
 	}
-	if p.serving && p.leader != proto.NoServer && p.config != nil {
+	if p.serving && p.leader != proto.NoServer && p.config != nil && silence < leaderSilence {
 		if m := p.config.Member(p.leader); m != nil && len(m.Addrs) > 0 {
-			return proto.HostPort{Host: m.Addrs[0].Host, Port: m.Addrs[0].Quorum}.String(), 0
+			address = proto.HostPort{Host: m.Addrs[0].Host, Port: m.Addrs[0].Quorum}.String()
 		}
 	}
-	return "", w.service.Downtime()
+	return address, env.Duration(silence)
 }

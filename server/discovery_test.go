@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/must"
+	"zebu/internal/dev/wait"
 	"zebu/replica"
 	"zebu/znode"
 )
@@ -69,5 +71,64 @@ func TestDiscoveryMissesNoChange(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, []string{"everything"}, w.takeChanges(), "a restore")
 		assert.Equal(t, z, w.Applied())
+	})
+}
+
+// watchTree starts discovery's source on a server that runs.
+func (s *Server) watchTree() (w *TreeWatch) {
+	s.loop.do(func(loopState) { w = s.WatchTree([]string{"/"}) })
+	memnet.Sleep(time.Second)
+	return w
+}
+
+func TestDiscoveryKnowsTheTimeWithoutLeader(t *testing.T) {
+	for _, line := range []string{"", "readonlymode.enabled=true", "zebu.fastFailover=false"} {
+		memnet.Run(t, line, func(t *testing.T) {
+			leader, a, b := startHangingEnsemble(t, line)
+			w := a.watchTree()
+			for range 100 {
+				memnet.Sleep(100 * time.Millisecond)
+				address, missing := w.Leader()
+				require.NotEmpty(t, address)
+				require.Less(t, missing, time.Second)
+			}
+			require.NoError(t, b.stop())
+			require.NoError(t, leader.stop())
+			memnet.Sleep(time.Minute)
+			address, missing := w.Leader()
+			assert.Empty(t, address)
+			assert.InDelta(t, 60, missing.Seconds(), 2)
+			_, synced := w.FirstSync()
+			assert.True(t, synced)
+		})
+	}
+}
+
+func TestDiscoveryNoticesASilentLeader(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		leader, a, b := startHangingEnsemble(t)
+		w := a.watchTree()
+		b.hangLoop(t, false)
+		leader.hangLoop(t, false)
+		memnet.Sleep(3 * time.Second)
+		address, missing := w.Leader()
+		assert.Empty(t, address)
+		assert.GreaterOrEqual(t, missing, 3*time.Second)
+	})
+}
+
+func TestDiscoveryWaitsForTheFirstSync(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3, "readonlymode.enabled=true")
+		w := startHanging(t, configs[0]).watchTree()
+		memnet.Sleep(time.Minute)
+		_, synced := w.FirstSync()
+		require.False(t, synced)
+		startHanging(t, configs[1])
+		startHanging(t, configs[2])
+		wait.Until(t, "the first sync", func() bool {
+			_, synced := w.FirstSync()
+			return synced
+		})
 	})
 }

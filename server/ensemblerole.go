@@ -67,6 +67,7 @@ func (e *ensemble) publish() {
 	e.voting.update(e)
 	e.tree.update(e)
 	e.publishEtcd()
+	e.treeWatch.recordContact(e.member, e.now)
 	e.remains.update(e)
 	p := e.describe()
 	e.links.UpdateSecurity()

@@ -16,7 +16,7 @@ import (
 )
 
 // TestObserver adds a zebu server to an ensemble of Apache ZooKeeper as an observer. It must find
-// the services that have registered before, and answer also without a leader.
+// the services that have registered before, and without a leader answer only stale queries.
 func TestObserver(t *testing.T) {
 	t.Parallel()
 	apache := peertest.Apache39(t)
@@ -39,7 +39,8 @@ func TestObserver(t *testing.T) {
 	expect := func(n int, leader bool) {
 		t.Helper()
 		wait.NoError(t, "the health of the service", func() error {
-			found, meta, err := c.Health().Service("web", "", true, nil)
+			options := &api.QueryOptions{AllowStale: !leader}
+			found, meta, err := c.Health().Service("web", "", true, options)
 			if err == nil && (len(found) != n || meta.KnownLeader != leader) {
 				err = fmt.Errorf("%d instances instead of %d, %+v", len(found), n, meta)
 			}
@@ -62,6 +63,10 @@ func TestObserver(t *testing.T) {
 	require.NoError(t, missed.Unregister(t.Context()))
 	expect(2, true)
 	e.Kill(2)
+	wait.Until(t, "a query without stale fails", func() bool {
+		_, _, err := c.Health().Service("web", "", true, nil)
+		return err != nil && strings.Contains(err.Error(), "No cluster leader")
+	})
 	expect(2, false)
 	t.Run("dig", func(t *testing.T) {
 		dig := peertest.Program(t, "dig", "bind9-dnsutils")

@@ -20,13 +20,12 @@ type Service struct {
 	mu   sync.Mutex
 	open chan struct{} // closed while the server serves clients
 
-	closed   time.Time // when the server last stopped serving clients
 	expected time.Time // new connections wait at least until then
 }
 
 // NewService returns a service that is open or closed.
 func NewService(open bool) *Service {
-	s := &Service{open: make(chan struct{}), closed: time.Now()}
+	s := &Service{open: make(chan struct{})}
 	if open {
 		close(s.open)
 	}
@@ -47,7 +46,7 @@ func (s *Service) Set(open bool) {
 	select {
 	case <-s.open:
 		if !open {
-			s.open, s.closed = make(chan struct{}), time.Now()
+			s.open = make(chan struct{})
 		}
 	default:
 		if open {
@@ -68,13 +67,6 @@ func (s *Service) patience() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(serviceWait, time.Until(s.expected))
-}
-
-// Downtime returns the time since the server last stopped serving clients.
-func (s *Service) Downtime() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return time.Since(s.closed)
 }
 
 // Await waits until the server serves clients, but only for a moment, and only until the server
