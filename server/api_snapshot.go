@@ -68,8 +68,8 @@ func (a *snapshotAPI) TakeSnapshot() (status.Snapshot, error) {
 }
 
 // RestoreSnapshot implements [status.Source]. It reads and checks the whole snapshot before it
-// changes anything. Then it replaces the tree and the sessions, closes all connections, and writes
-// the new state to disk before it returns.
+// changes anything. Then it replaces the tree, ends all sessions, and writes the new state to disk
+// before it returns.
 //
 // The logs and snapshots of the previous state are renamed; see [storage.Store.EndReplace].
 //
@@ -84,7 +84,7 @@ func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 	loader := a.state.RLock().Loader()
 	a.state.RUnlock()
 	loader.Whole = true
-	tail, err := storage.ReadSnapshotStream(bufio.NewReaderSize(r, 1<<20), loader)
+	tail, err := storage.ReadSnapshotStream(bufio.NewReaderSize(r, 1<<20), withoutSessions{loader})
 	if err != nil {
 		return 0, fmt.Errorf("restore: the snapshot is incomplete or corrupt; nothing has "+
 			"changed: %w", err)
@@ -111,6 +111,13 @@ func (a *snapshotAPI) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 	}
 	return at, err
 }
+
+// withoutSessions loads a snapshot but not its sessions. A client that resumed one would rely on
+// locks and watches that the restore has undone. [replica.Replica.Lead] deletes their nodes.
+type withoutSessions struct{ *replica.Loader }
+
+// AddSession drops a session.
+func (withoutSessions) AddSession(proto.SessionID, int32) error { return nil }
 
 // restore replaces the state of the server with the loaded one. If it sets broken, the server must
 // stop, because the state in memory differs from the state on disk.

@@ -61,10 +61,11 @@ func TestRestoreSnapshot(t *testing.T) {
 	r = zktest.Dial(t, s)
 	got, ok := r.Resume(resp.SessionID, resp.Passwd, at)
 	require.True(t, ok)
-	require.Equal(t, resp.SessionID, got.SessionID)
-	code, _ := r.Call(1, proto.OpExists, zktest.Read("/new", false))
-	assert.Equal(t, proto.ErrNoNode, code, "/new")
-	r.Must(2, proto.OpSetData, zktest.Set("/e", nil))
+	require.Zero(t, got.SessionID, "a client can keep locks and watches that the restore has undone")
+	assert.False(t, s.exists("/new"), "/new")
+	assert.False(t, s.exists("/e"), "the ephemeral node of an ended session")
+	r = newClient(t, s)
+	r.Must(2, proto.OpSetData, zktest.Set("/old", nil))
 	if zxid := lastZxid(r); zxid <= at {
 		t.Errorf("zxid %v after a restore at %v", zxid, at)
 	}
@@ -89,6 +90,24 @@ func TestRestoreSnapshot(t *testing.T) {
 	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
 }
 
+func TestRestoredSessionsStayEndedAfterARestart(t *testing.T) {
+	cfg := zktest.Config(t)
+	s, stop := startServer(t, cfg)
+	holder := zktest.Dial(t, s)
+	session := holder.Connect(20_000)
+	holder.Must(1, proto.OpCreate, zktest.Create("/released", proto.Ephemeral))
+	snapshot, _ := snapshotOf(t, s)
+	require.NoError(t, errorOnly(s.RestoreSnapshot(bytes.NewReader(snapshot))))
+	newClient(t, s).Must(1, proto.OpCreate, zktest.Create("/after", 0))
+	require.NoError(t, stop())
+
+	s, _ = startServer(t, cfg)
+	got, _ := zktest.Dial(t, s).Resume(session.SessionID, session.Passwd, 0)
+	assert.Zero(t, got.SessionID)
+	assert.False(t, s.exists("/released"))
+	assert.Zero(t, s.loop.replica.Counts().DigestMismatches, "digests do not agree")
+}
+
 func flipBit(b []byte, at int) []byte {
 	b = bytes.Clone(b)
 	b[at] ^= 1
@@ -104,7 +123,7 @@ func lastZxid(r *zktest.Client) proto.Zxid {
 }
 
 // TestRestoreDropsPendingRequests checks that pending requests are not executed
-// after a restore, even if their session is in the snapshot.
+// after a restore.
 func TestRestoreDropsPendingRequests(t *testing.T) {
 	s, _ := startServer(t, zktest.Config(t))
 	for range 10 {

@@ -29,6 +29,9 @@ above any value that clients may have seen. Specify that bound in one of three w
   --seen-epoch N --seen-revision N   set explicit upper bounds
   --new-clients                      no client of the old ensemble will connect
 
+All sessions and etcd leases end, so that clients reacquire their locks. They are
+kept with --new-clients, or with --end-sessions=false.
+
 For an ensemble, run the command for every member before you start any. It prints
 the flags that restore the same state on the other members.
 
@@ -138,7 +141,7 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.job.NewClients, "new-clients", false,
 		"no client of the old ensemble will connect")
 	flags.BoolVar(&f.job.EndSessions, "end-sessions", false,
-		"terminate all sessions and leases, so that clients reacquire their locks")
+		"terminate all sessions and leases (default true, unless --new-clients)")
 	flags.UintVar(&f.job.Limit, "limit", 10,
 		"print up to `N` names per kind of difference; 0 for all")
 	flags.BoolVar(&f.job.Verify, "verify", false,
@@ -168,6 +171,9 @@ func (f *restoreFlags) parse(dir string, given func(flag string) bool) error {
 		return err
 	}
 	f.job.HasSeenEpoch, f.job.HasSeenRevision = given("seen-epoch"), given("seen-revision")
+	if !given("end-sessions") {
+		f.job.EndSessions = !f.job.NewClients
+	}
 	limits, old := given("seen-epoch"), f.hasOld()
 	switch {
 	case f.job.Verify:

@@ -64,7 +64,7 @@ func write(n *node) (stop func()) {
 	}
 }
 
-// TestRestoreInPlace follows docs/restore.md, with clients that stay connected.
+// TestRestoreInPlace follows docs/restore.md, but with clients that keep their sessions.
 func TestRestoreInPlace(t *testing.T) {
 	t.Parallel()
 	nodes, dir := startEnsemble(t, "snapCount=100"), t.TempDir()
@@ -88,7 +88,8 @@ func TestRestoreInPlace(t *testing.T) {
 
 	flags := zebu(t, 0, `znodes: 1 added, 1 changed, 1 removed\s+\+ "/deleted"\s+~ "/changed"\s+- "/later"`+
 		`.*etcd keys: 1 added, 1 changed, 1 removed\s+\+ "k1"\s+~ "k2"\s+- "later\\x1b".*member:(.*)`,
-		"restore", dir, "--zxid", good.String(), "--old", admins(nodes), "--dry-run")[1]
+		"restore", dir, "--zxid", good.String(), "--old", admins(nodes), "--dry-run",
+		"--end-sessions=false")[1]
 	nodes[1].Kill()
 	nodes[2].Kill()
 	wait.Until(t, "loss of the quorum", func() bool {
@@ -202,6 +203,7 @@ func TestMixedEnsemble(t *testing.T) {
 	e.AwaitServing(1, 2)
 	p, c := follow(t, loopback(port), dir), peertest.Connect(t, timeout, e.Member(1).Addr())
 	c.MustCreate("/saved", "", 0)
+	c.MustCreate("/lock", "", zk.FlagEphemeral)
 	p.stop()
 	c.MustCreate("/lost", "", 0)
 	c.Close()
@@ -215,6 +217,7 @@ func TestMixedEnsemble(t *testing.T) {
 	c = peertest.Connect(t, timeout, e.Member(2).Addr())
 	c.MustCreate("/saved/child", "", 0)
 	c.MustCreate("/lost", "", 0)
+	c.MustCreate("/lock", "", 0)
 	e.RequireSameData()
 }
 

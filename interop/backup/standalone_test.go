@@ -69,8 +69,8 @@ func TestEndSessions(t *testing.T) {
 	owner, _ := lock(n, timeout)
 	zebu(t, 0, "Saved", "backup", n.admin, dir)
 	require.NoError(t, owner.Delete("/lock", -1))
-	zebu(t, 0, "use --end-sessions", "restore", dir, "-n", "--old", n.admin)
-	n.restore(dir, "--seen-epoch", "0", "--seen-revision", "50", "--end-sessions")
+	zebu(t, 0, "restart them", "restore", dir, "-n", "--old", n.admin, "--end-sessions=false")
+	n.restore(dir, "--seen-epoch", "0", "--seen-revision", "50")
 	start(n)
 	all := n.dump()
 	assert.Empty(t, all["/lock"]+all["etcd lock"], "a lock is held")
@@ -78,6 +78,29 @@ func TestEndSessions(t *testing.T) {
 	r := <-n.connectEtcd("", "").Watch(timeoutContext(t), "lock", clientv3.WithRev(51))
 	if !errors.Is(r.Err(), rpctypes.ErrCompacted) {
 		t.Errorf("the watch of a client that has seen revision 50 got %+v", r)
+	}
+}
+
+// TestPrintedFlagsRestoreTheSameState compares first zxids, which depend on the sessions' fate.
+func TestPrintedFlagsRestoreTheSameState(t *testing.T) {
+	t.Parallel()
+	n, dir := startNode(t), t.TempDir()
+	lock(n, timeout)
+	zebu(t, 0, "Saved", "backup", n.admin, dir)
+	plan := func(flags string) []string {
+		args := append([]string{"restore", dir, "-n"}, strings.Fields(flags)...)
+		return zebu(t, 0, `starts at zxid (\w+).*member:(.*)`, args...)[1:]
+	}
+	for flags, want := range map[string]string{
+		"--old " + n.admin:                           "--end-sessions",
+		"--old " + n.admin + " --end-sessions=false": "--end-sessions=false",
+		"--seen-epoch 9 --seen-revision 9":           "--end-sessions",
+		"--new-clients":                              "--end-sessions=false",
+		"--new-clients --end-sessions":               "--end-sessions",
+	} {
+		first := plan(flags)
+		assert.Contains(t, strings.Fields(first[1]), want, flags)
+		assert.Equal(t, first[0], plan(first[1])[0], flags)
 	}
 }
 

@@ -332,7 +332,7 @@ func TestChartRestoresBackup(t *testing.T) {
 	k.render(3, false)
 	k.apply(0)
 	pod.volumes["/backup"], pod.volumes["/tmp"] = k.volumes["backup"], k.volumes["tmp"]
-	pod.shell(`zebu restore /backup --config /data/conf/zoo.cfg --replace --end-sessions \
+	pod.shell(`zebu restore /backup --config /data/conf/zoo.cfg --replace \
 			--seen-epoch 1000 --seen-revision 1000
 		zebu recover /data/conf/zoo.cfg`)
 	delete(k.pods[0].volumes, "/data")

@@ -186,7 +186,7 @@ func (r helmRelease) restoreBackup() {
 	kubectl(r.t, "wait job/now --for condition=Complete --timeout 10m")
 	r.set("third")
 	r.maintain(`mv /data/version-2 /data/before-restore
-		zebu restore /backup --config /data/conf/zoo.cfg --end-sessions \
+		zebu restore /backup --config /data/conf/zoo.cfg \
 			--seen-epoch 100000 --seen-revision 10000000000
 		zebu recover /data/conf/zoo.cfg`)
 	r.verify("second", 3)

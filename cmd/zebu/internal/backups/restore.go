@@ -156,8 +156,9 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	if r.Seen.Revision > 0 {
 		flags += fmt.Sprintf(" --seen-revision %d", r.Seen.Revision)
 	}
-	if r.EndSessions {
-		flags += " --end-sessions"
+	flags += " --end-sessions" // always, because its default depends on flags that are not repeated
+	if !r.EndSessions {
+		flags += "=false"
 	}
 	isMember := r.Config.Distributed() || r.Config.Etcd.Member
 	restored, err := state.Restore(r.Seen, r.EndSessions, !isMember)

@@ -59,9 +59,9 @@ func (r *Restore) reportState(s *backup.State) error {
 		r.out.warnf("the old ensemble had extendedTypesEnabled=true; without it TTL nodes " +
 			"do not expire")
 	}
-	if n.Ephemerals+n.Leases > 0 && !r.EndSessions && (r.Old != nil || r.HasSeenEpoch) {
-		r.out.warnf("running clients keep their sessions and leases, with the locks of this " +
-			"state: restart them, or use --end-sessions")
+	if n.Sessions+n.Leases > 0 && !r.EndSessions && !r.NewClients {
+		r.out.warnf("with --end-sessions=false, running clients do not notice that their locks " +
+			"were rolled back: restart them")
 	}
 	return nil
 }
