@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -48,12 +49,12 @@ func (d *Dir) zxidAt(
 			return 0, "", err
 		}
 	}
-	z, warning, found := line.Find()
-	if !found {
+	z, warning, err = line.Find()
+	if errors.Is(err, ErrNoState) {
 		return 0, "", fmt.Errorf("the backups in %s begin at %s",
 			d.Path, FormatTime(d.Backups[0].First.Time))
 	}
-	return z, warning, damageAfter[z]
+	return z, warning, cmp.Or(err, damageAfter[z])
 }
 
 // Find returns the backup for a target. A log can continue beyond the next snapshot, so the newest

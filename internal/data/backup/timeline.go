@@ -1,9 +1,10 @@
 package backup
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/proto"
@@ -15,13 +16,12 @@ const clockSkew = time.Second
 // Timeline finds the state at a time.
 //
 // A transaction has the time of the leader's clock, which can step in both directions. So the times
-// can pass the target more than once. The timeline then chooses the place where they advance least,
-// because a jump over the target is more likely a step of the clock.
+// can pass the target more than once, and nothing shows which of these states is meant.
 type Timeline struct {
 	Target time.Time
 
 	last       stamp
-	candidates []interval // they contain the target
+	candidates []stamp    // the states after which the time passes the target
 	steps      []interval // the time goes back in them
 }
 
@@ -45,7 +45,7 @@ func (i interval) describeStep() string {
 func (l *Timeline) Add(z proto.Zxid, at time.Time) {
 	next := interval{l.last, stamp{z, at}}
 	if l.lastIsIncluded() && at.After(l.Target) {
-		l.candidates = append(l.candidates, next)
+		l.candidates = append(l.candidates, l.last)
 	}
 	if next.length() < -clockSkew {
 		l.steps = append(l.steps, next)
@@ -57,34 +57,47 @@ func (l *Timeline) lastIsIncluded() bool {
 	return !l.last.time.IsZero() && !l.last.time.After(l.Target)
 }
 
-// Find returns the state at the target, or false if all states are later. If a step of the clock
-// makes the result uncertain, warning says so.
-func (l *Timeline) Find() (z proto.Zxid, warning string, found bool) {
+// ErrNoState is the result of [Timeline.Find] if all states are later than the target.
+var ErrNoState = errors.New("all states are later")
+
+// Find returns the state at the target, or an error unless exactly one matches. If a step of the
+// clock makes even that one uncertain, warning says so.
+func (l *Timeline) Find() (z proto.Zxid, warning string, err error) {
 	all := slices.Clone(l.candidates)
 	if l.lastIsIncluded() {
-		all = append(all, interval{l.last, stamp{time: l.Target}})
+		all = append(all, l.last)
 	}
-	if len(all) == 0 {
-		return 0, "", false
-	}
-	slices.SortStableFunc(all, func(a, b interval) int { return cmp.Compare(a.length(), b.length()) })
-	best := all[0]
 	switch {
+	case len(all) == 0:
+		return 0, "", ErrNoState
+	case len(all) > 1:
+		return 0, "", l.ambiguous(all)
 	// Nothing shows for how long the clock was ahead before a step, or behind after it.
 	case len(l.steps) > 0:
 		warning = l.LastStep()
-	case len(all) > 1:
-		warning = "the clock went back"
-	case best.from.zxid != l.last.zxid && time.Until(l.last.time) > clockSkew:
+	case all[0].zxid != l.last.zxid && time.Until(l.last.time) > clockSkew:
 		warning = "the log ends at " + FormatTime(l.last.time) + ", ahead of this host's clock"
 	default:
-		return best.from.zxid, "", true
+		return all[0].zxid, "", nil
 	}
-	warning += ", so this may not be the state of " + FormatTime(l.Target)
-	if len(all) > 1 {
-		warning += fmt.Sprintf("; zxid %v fits that time too", all[1].from.zxid)
+	return all[0].zxid, warning + ", so this may not be the state of " + FormatTime(l.Target) +
+		". " + selectByZxid, nil
+}
+
+const selectByZxid = "Check with 'zebu history', and select with --zxid"
+
+// ambiguous returns the error for several states that match the target.
+func (l *Timeline) ambiguous(all []stamp) error {
+	const limit = 10
+	var states []string
+	for _, s := range all[:min(len(all), limit)] {
+		states = append(states, fmt.Sprintf("zxid %v of %s", s.zxid, FormatTime(s.time)))
 	}
-	return best.from.zxid, warning + ". Check with 'zebu history', and select with --zxid", true
+	if len(all) > limit {
+		states = append(states, fmt.Sprintf("and %d more", len(all)-limit))
+	}
+	return fmt.Errorf("the clock went back, so several states match %s: %s. %s",
+		FormatTime(l.Target), strings.Join(states, ", "), selectByZxid)
 }
 
 // LastStep describes the last time that the clock went back. It returns "" if it never did.

@@ -2,9 +2,11 @@ package backup
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
@@ -34,6 +36,11 @@ func backupsWithTimes(t *testing.T, times []proto.Millis) *Dir {
 	return d
 }
 
+func loadAt505(t *testing.T, times []proto.Millis) (*State, error) {
+	target := Target{Time: new(time.Unix(505, 0))}
+	return backupsWithTimes(t, times).Load(t.Context(), target, noProgress)
+}
+
 func TestTimeAfterClockStep(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -42,7 +49,6 @@ func TestTimeAfterClockStep(t *testing.T) {
 		warns bool
 	}{
 		{"only a snapshot's time is wrong", []proto.Millis{500, 510, 520}, 2, false},
-		{"ahead before the target", []proto.Millis{490, 900, 500, 510}, 4, true},
 		{"ahead at the target", []proto.Millis{490, 900, 510}, 2, true},
 		{"ahead until long after the target", []proto.Millis{490, 555, 800, 750}, 2, true},
 		{"ahead until the end", []proto.Millis{490, 1 << 33}, 2, true},
@@ -50,16 +56,32 @@ func TestTimeAfterClockStep(t *testing.T) {
 		{"ahead after the target", []proto.Millis{500, 510, 900, 520}, 2, true},
 		{"the clocks of two leaders differ a little", []proto.Millis{490, 489, 500, 510}, 4, false},
 		{"behind at the target", []proto.Millis{500, 100, 510}, 3, true},
-		{"behind after the target", []proto.Millis{500, 510, 100, 520}, 2, true},
-		{"behind until the end", []proto.Millis{500, 510, 100, 110}, 2, true},
 	} {
-		target := Target{Time: new(time.Unix(505, 0))}
-		s, err := backupsWithTimes(t, c.times).Load(t.Context(), target, noProgress)
-		require.NoError(t, err)
+		s, err := loadAt505(t, c.times)
+		require.NoError(t, err, c.name)
 		if s.Zxid() != c.want || (s.ClockWarning != "") != c.warns {
 			t.Errorf("%s: got %v and %q, want %v and a warning: %t",
 				c.name, s.Zxid(), s.ClockWarning, c.want, c.warns)
 		}
 		require.NoError(t, s.Close())
+	}
+}
+
+func TestTimeThatSeveralStatesMatch(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		times []proto.Millis
+		want  string
+	}{
+		{"ahead before the target", []proto.Millis{490, 900, 500, 510}, `0x2 .*0x4 `},
+		{"behind after the target", []proto.Millis{500, 510, 100, 520}, `0x2 .*0x4 `},
+		{"behind until the end", []proto.Millis{500, 510, 100, 110}, `0x2 .*0x5 `},
+		{"a small step", []proto.Millis{500, 506, 505, 510}, `0x2 .*0x4 `},
+		{"many steps", slices.Repeat([]proto.Millis{500, 510}, 12), `0x2 .*0x14 .* 2 more`},
+	} {
+		_, err := loadAt505(t, c.times)
+		if assert.ErrorContains(t, err, "--zxid", c.name) {
+			assert.Regexp(t, "(?s)"+c.want, err.Error(), c.name)
+		}
 	}
 }

@@ -24,7 +24,10 @@ func (d *dataDir) State(
 		if err := d.Read(ctx, &times); err != nil {
 			return nil, err
 		}
-		z, warning, _ := times.Find() // without a state, all transactions are after z
+		z, warning, err := times.Find() // without a state, all transactions are after z
+		if err != nil && !errors.Is(err, backup.ErrNoState) {
+			return nil, err
+		}
 		f.end, clockWarning = backup.Target{Zxid: &z}, warning
 	}
 	if err := d.Read(ctx, &f); err != nil {

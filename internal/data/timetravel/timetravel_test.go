@@ -60,7 +60,7 @@ func threeLogs(t *testing.T) *timetraveltest.Dir {
 	d.Snapshot()
 	d.Create(1, "/a/b", false)
 	d.Snapshot()
-	d.Zxid = proto.MakeZxid(1, 0)
+	d.Zxid, d.ClockError = proto.MakeZxid(1, 0), 3000 // the time follows the counter
 	d.Multi(1, timetraveltest.Delete("/a/b"))
 	return d
 }
@@ -191,8 +191,13 @@ func TestStateAfterClockStep(t *testing.T) {
 		d.Create(1, fmt.Sprint("/n", i), false)
 	}
 	target := backup.Target{Time: new(time.UnixMilli(3500))}
+	_, err := open(t, d.Path, "").State(t.Context(), target, false, nil)
+	require.Error(t, err)
+	assert.Regexp(t, `(?s)0x1 .*0x3 `, err.Error())
+
+	target.Time = new(time.UnixMilli(1500))
 	s, err := open(t, d.Path, "").State(t.Context(), target, false, nil)
-	if err != nil || s.Zxid != 3 || s.ClockWarning == "" {
-		t.Errorf("got %+v, %v; want zxid 0x3 and a warning", s, err)
+	if err != nil || s.Zxid != 1 || s.ClockWarning == "" {
+		t.Errorf("got %+v, %v; want zxid 0x1 and a warning", s, err)
 	}
 }
