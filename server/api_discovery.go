@@ -144,7 +144,7 @@ func (w *TreeWatch) Changes() uint64 { return w.changes.Load() }
 func (w *TreeWatch) Applied() proto.Zxid { return proto.Zxid(w.applied.Load()) }
 
 // ReadPoint implements discovery.Source.
-func (w *TreeWatch) ReadPoint(ctx context.Context) error { return w.etcd.ReadPoint(ctx) }
+func (w *TreeWatch) ReadPoint(ctx context.Context) error { return w.etcd.treeReadPoint(ctx) }
 
 // FirstSync implements discovery.Source. A standalone server needs none.
 func (w *TreeWatch) FirstSync() (changes uint64, ok bool) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -24,6 +26,22 @@ type snapshotAPI struct {
 	state     *state.State
 	snapshots *snapshotter
 	loop      *loopHandle
+	etcd      *etcdAPI // gives the read points
+}
+
+var errNotServing = errors.New(status.ErrNotServing) //nolint:staticcheck // ZooKeeper's sentence
+
+// catchUp waits until this server has applied every acknowledged write. A follower can lag, and a
+// leader can have been replaced, or be behind a follower that commits early.
+func (a *snapshotAPI) catchUp() error {
+	if role := a.loop.role.Load(); role != nil && !role.hasLeader() {
+		return errNotServing
+	}
+	err := a.etcd.treeReadPoint(context.Background()) // it has its own timeout
+	if err != nil && err != mvcc.ErrMixedEnsemble {
+		return fmt.Errorf("cannot confirm the state with a quorum: %w", err)
+	}
+	return nil
 }
 
 // image returns the current state. A member that does not serve clients returns an error, because
@@ -39,7 +57,7 @@ func (a *snapshotAPI) image() (*replica.Image, error) {
 		return nil, env.ErrStopping
 	}
 	if img == nil {
-		return nil, errors.New(status.ErrNotServing) //nolint:staticcheck // ZooKeeper's sentence
+		return nil, errNotServing
 	}
 	return img, nil
 }
@@ -47,6 +65,9 @@ func (a *snapshotAPI) image() (*replica.Image, error) {
 // WriteSnapshot implements [status.Source]. The snapshot contains exactly the state at the returned
 // zxid. Clients are served while it is written.
 func (a *snapshotAPI) WriteSnapshot(w io.Writer) (proto.Zxid, error) {
+	if err := a.catchUp(); err != nil {
+		return 0, err
+	}
 	img, err := a.image()
 	if err != nil {
 		return 0, err
@@ -57,6 +78,9 @@ func (a *snapshotAPI) WriteSnapshot(w io.Writer) (proto.Zxid, error) {
 
 // TakeSnapshot implements [status.Source].
 func (a *snapshotAPI) TakeSnapshot() (status.Snapshot, error) {
+	if err := a.catchUp(); err != nil {
+		return status.Snapshot{}, err
+	}
 	a.snapshots.mu.Lock()
 	defer a.snapshots.mu.Unlock()
 	img, err := a.image()

@@ -65,7 +65,7 @@ var loopCalls = []loopCall{
 }
 
 func TestEveryCallOfTheGatewayIsListed(t *testing.T) {
-	local := []string{"Snapshot", "Defragment"} // they need neither the loop nor a leader
+	local := []string{"Snapshot", "Defragment"} // they need no leader
 	for m := range reflect.TypeFor[gateway.Node]().Methods() {
 		mayWait := m.Type.NumIn() > 0 && m.Type.In(0) == reflect.TypeFor[context.Context]()
 		isNamed := func(c loopCall) bool { return c.name == m.Name }

@@ -243,6 +243,7 @@ func (s *Server) makeAPIs() {
 		state:     s.state,
 		snapshots: s.snapshots,
 		loop:      s.loop.loopHandle,
+		etcd:      s.etcdAPI,
 	}
 	s.backupAPI = &backupAPI{
 		env:   s.env,

@@ -197,7 +197,7 @@ func TestMixedEnsemble(t *testing.T) {
 	e.Launch(2)
 	lines := e.Lines
 	e.Lines = append(slices.Clone(lines), "admin.enableServer=true", "admin.serverAddress=127.0.0.1",
-		fmt.Sprint("admin.serverPort=", port))
+		fmt.Sprint("admin.serverPort=", port), "zebu.admin.anonymous=allow")
 	e.Launch(1)
 	e.Lines = lines
 	e.AwaitServing(1, 2)
@@ -207,6 +207,9 @@ func TestMixedEnsemble(t *testing.T) {
 	p.stop()
 	c.MustCreate("/lost", "", 0)
 	c.Close()
+	n := &node{t: t, admin: loopback(port)}
+	snapshot := n.request("GET", "/commands/snapshot", nil, "Authorization", "ip")
+	assert.Equal(t, 200, snapshot.StatusCode, "a snapshot under a leader without a read index")
 	flags := zebu(t, 0, `- "/lost".*member:(.*)`, "restore", dir, "-n", "--old", loopback(port))[1]
 	for _, m := range e.Members {
 		e.Kill(m.ID)

@@ -113,7 +113,7 @@ func usesKeys(c *etcdcalls.Call) bool {
 	case etcdcalls.Propose, etcdcalls.Renew, etcdcalls.Remaining:
 		return true
 	case etcdcalls.ReadIndex:
-		return etcdcalls.RemoteLink(c) == nil // a learner's read uses the learner's keys
+		return !c.ForTree && etcdcalls.RemoteLink(c) == nil // a learner's read uses its own keys
 	}
 	return false
 }

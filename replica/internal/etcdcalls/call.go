@@ -35,6 +35,8 @@ type Call struct {
 	Joining, Leaving string
 	To               proto.ServerID // for TransferLeadership: the successor
 	Handle           any            // the caller's own data; the replica does not change it
+	// ForTree marks a ReadIndex for a read of znodes. It needs no etcd key space on any server.
+	ForTree bool
 
 	Result mvcc.Result // the result of a Propose
 	// Value is the result of a lease call, in seconds. For Renew, it is the TTL, or 0 if there is
@@ -80,7 +82,7 @@ func RemoteLink(c *Call) *learners.Link {
 func (d *Dispatcher) Call(c *Call) {
 	s := d.service
 	switch {
-	case s == nil || (d.store == nil && c.Kind != Order):
+	case s == nil || (d.store == nil && c.Kind != Order && !c.ForTree):
 		d.Finish(c, mvcc.ErrNoLeader)
 	case c.Kind == Propose:
 		d.propose(c, proto.OpEtcd, c.Record)

@@ -1,0 +1,123 @@
+package server
+
+import (
+	"io"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"zebu/conf"
+	"zebu/internal/dev/memnet"
+	"zebu/internal/dev/must"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/server/internal/zktest"
+)
+
+// snapshotKind takes a snapshot, and returns the zxid up to which it has the writes.
+type snapshotKind struct {
+	name string
+	etcd bool
+	take func(*testing.T, *Server) (proto.Zxid, error)
+}
+
+func streamSnapshot(_ *testing.T, s *Server) (proto.Zxid, error) {
+	return s.WriteSnapshot(io.Discard)
+}
+
+var snapshotKinds = []snapshotKind{
+	{"streamed", true, streamSnapshot},
+	{"streamed, without the etcd API", false, streamSnapshot},
+	{"saved", false, func(_ *testing.T, s *Server) (proto.Zxid, error) {
+		snapshot, err := s.TakeSnapshot()
+		return snapshot.Zxid, err
+	}},
+	{"etcd", true, func(t *testing.T, s *Server) (proto.Zxid, error) {
+		view, err := s.Snapshot(t.Context())
+		if err != nil {
+			return 0, err
+		}
+		defer view.Close()
+		meta, err := mvcc.ReadMeta(view)
+		return meta.Applied, err
+	}},
+}
+
+func (k snapshotKind) start(t *testing.T) (leader *hangingServer, followers []*hangingServer) {
+	configs := hangingConfigs(t, 3)
+	for _, cfg := range configs {
+		if !k.etcd {
+			cfg.Etcd.Addr = conf.HostPort{}
+		}
+	}
+	return startHangingMembers(t, configs)
+}
+
+// TestSnapshotHasAllAcknowledgedWrites takes snapshots on the members that learn last of a commit.
+func TestSnapshotHasAllAcknowledgedWrites(t *testing.T) {
+	for _, kind := range snapshotKinds {
+		memnet.Run(t, kind.name, func(t *testing.T) {
+			leader, followers := kind.start(t)
+			writer, other := followers[0], followers[1]
+			c := newClient(t, writer.Server)
+			for i, s := range []*hangingServer{leader, other} {
+				memnet.Sleep(time.Second)
+				resume := other.disk.Close(t) // only the writer can commit early
+				if kind.name == "etcd" {
+					put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})
+					must.Get(writer.Propose(t.Context(), put))(t)
+				} else {
+					c.Must(int32(i+1), proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
+				}
+				var want proto.Zxid
+				writer.loop.do(func(s loopState) { want = s.replica.Applied() })
+				time.AfterFunc(100*time.Millisecond, resume)
+				got, err := kind.take(t, s.Server)
+				require.NoError(t, err)
+				assert.GreaterOrEqual(t, got, want, "member %d", i)
+			}
+		})
+	}
+}
+
+// A leader without a quorum may have been replaced. After a quorum loss, an etcd snapshot is still
+// a way to save the data.
+func TestSnapshotDuringQuorumLoss(t *testing.T) {
+	for _, kind := range snapshotKinds {
+		memnet.Run(t, kind.name, func(t *testing.T) {
+			leader, followers := kind.start(t)
+			mustCreate(newClient(t, leader.Server), "/a")
+			memnet.Sleep(time.Second)
+			for _, f := range followers {
+				f.hangLoop(t, false)
+			}
+			_, err := kind.take(t, leader.Server)
+			assert.Error(t, err, "while it leads")
+			memnet.Sleep(time.Minute)
+			_, err = kind.take(t, leader.Server)
+			assert.Equal(t, kind.name == "etcd", err == nil, "afterwards: %v", err)
+		})
+	}
+}
+
+func TestSnapshotBehindAnObserverMaster(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := editedConfigs(t, 4, func(text string) string {
+			return regexp.MustCompile(`(server\.4=[^;]*);`).ReplaceAllString(text, "$1:observer;")
+		})
+		for _, cfg := range configs {
+			cfg.Etcd.Addr = conf.HostPort{}
+			cfg.Quorum.ObserverMasterPort = memnet.Ports(t, 1)
+			cfg.Quorum.FastFailover = false
+		}
+		_, followers := startHangingMembers(t, configs[:3])
+		configs[3].Quorum.ObserverMasterPort = followers[0].env.Config.Quorum.ObserverMasterPort
+		observer := startHanging(t, configs[3])
+		awaitServing(t, observer.Server)
+		assert.NoError(t, errorOnly(observer.WriteSnapshot(io.Discard)))
+	})
+}
