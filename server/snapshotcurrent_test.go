@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"io"
 	"regexp"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"zebu/conf"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/must"
+	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/internal/zktest"
@@ -119,5 +121,59 @@ func TestSnapshotBehindAnObserverMaster(t *testing.T) {
 		observer := startHanging(t, configs[3])
 		awaitServing(t, observer.Server)
 		assert.NoError(t, errorOnly(observer.WriteSnapshot(io.Discard)))
+	})
+}
+
+// A leader that continues after a pause has been replaced, and soon learns that.
+func TestSnapshotOfAReplacedLeader(t *testing.T) {
+	for _, pause := range []time.Duration{2 * time.Second, time.Minute} {
+		for _, kind := range snapshotKinds {
+			memnet.Run(t, fmt.Sprint(kind.name, " after ", pause), func(t *testing.T) {
+				old, followers := kind.start(t)
+				mustCreate(newClient(t, old.Server), "/a")
+				memnet.Sleep(time.Second)
+				resume := old.hangLoop(t, false)
+				memnet.Sleep(pause)
+				leader, _ := awaitRoles(t, followers)
+				want := mustCreate(newClient(t, leader.Server), "/b")
+				time.AfterFunc(10*time.Millisecond, resume)
+				if got, err := kind.take(t, old.Server); err == nil {
+					assert.GreaterOrEqual(t, got, want)
+				}
+			})
+		}
+	}
+}
+
+// A member without a leader may be about to find one that has further writes.
+func TestEtcdSnapshotWaitsForALeader(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		leader, followers := startHangingMembers(t, configs)
+		leader.mustPut(t, "a", "")
+		memnet.Sleep(time.Second)
+		require.NoError(t, followers[0].stop())
+		require.NoError(t, leader.stop())
+		s := followers[1]
+		wait.Until(t, "the election", func() bool { return !s.loop.role.Load().hasLeader() })
+		hadLeader := make(chan bool)
+		go func() {
+			assert.NoError(t, s.tryEtcdSnapshot(t))
+			hadLeader <- s.loop.role.Load().hasLeader()
+		}()
+		memnet.Sleep(time.Second)
+		startHanging(t, leader.env.Config)
+		assert.True(t, <-hadLeader)
+	})
+}
+
+func TestEtcdSnapshotFailsWithItsReadPoint(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		leader, a, b := startHangingEnsemble(t)
+		leader.mustPut(t, "a", "")
+		memnet.Sleep(time.Second)
+		b.hangLoop(t, false)
+		leader.hangLoop(t, false)
+		assert.Error(t, a.tryEtcdSnapshot(t))
 	})
 }
