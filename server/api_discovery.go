@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -42,6 +43,12 @@ type TreeWatch struct {
 
 	contact   leaderContact          // kept from the first sync on
 	firstSync atomic.Pointer[uint64] // the value of changes at that time
+
+	// ranAt is when the loop last ran, and resumedAt when it last continued after a pause. Only the
+	// loop uses them.
+	ranAt, resumedAt proto.Millis
+	confirmedAt      atomic.Int64 // when the last successful confirmation began
+	confirming       atomic.Bool
 }
 
 // WatchTree watches all znodes at and below some paths, and their ancestors. It must be called
@@ -95,16 +102,45 @@ func (w *TreeWatch) add(r *replica.Replica, fired []replica.TriggeredWatch) {
 	env.Signal(w.wake)
 }
 
-// recordContact records whether a member hears its leader. If nothing is watched, w is nil.
+// recordContact records when a member has last heard its leader, or its quorum if it leads. The
+// time advances only here, so it ages while the loop does not run. If nothing is watched, w is nil.
 func (w *TreeWatch) recordContact(m *replica.Member, now proto.Millis) {
-	switch {
-	case w == nil:
-	case w.firstSync.Load() != nil:
-		w.contact.update(m, now)
-	case m.Serving():
-		w.contact.update(m, now)
+	if w == nil {
+		return
+	}
+	isSynced := w.firstSync.Load() != nil
+	if isSynced && now-w.ranAt >= leaderSilence {
+		w.resumedAt = now
+	}
+	w.ranAt = now
+	if !m.Serving() {
+		return
+	}
+	if confirmed := proto.Millis(w.confirmedAt.Load()); confirmed < w.resumedAt {
+		// After a pause, the role and the packets that have waited can be out of date.
+		w.contact.at.Store(max(w.contact.at.Load(), int64(confirmed)))
+		w.startConfirmation(now)
+		return
+	}
+	w.contact.at.Store(int64(min(now, m.LeaderHeard())))
+	if !isSynced {
 		w.firstSync.Store(new(w.changes.Load()))
 	}
+}
+
+// startConfirmation asks for a read point, unless one is pending, and sets confirmedAt if it comes.
+func (w *TreeWatch) startConfirmation(now proto.Millis) {
+	if w.confirming.Swap(true) {
+		return
+	}
+	go func() {
+		defer w.confirming.Store(false)
+		err := w.ReadPoint(context.Background()) // it has its own timeout
+		if err == nil || err == mvcc.ErrMixedEnsemble {
+			w.confirmedAt.Store(int64(now))
+			w.loop.in.Wake()
+		}
+	}()
 }
 
 // covers reports whether a path is at, below or above one of the watched ones.

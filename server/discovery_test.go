@@ -132,3 +132,54 @@ func TestDiscoveryWaitsForTheFirstSync(t *testing.T) {
 		})
 	})
 }
+
+// After a pause, neither the old role nor the packets that have waited show that the state is new.
+func TestDiscoveryCountsAPause(t *testing.T) {
+	for _, line := range []string{"", "zebu.fastFailover=false"} {
+		for i, role := range []string{"leader", "follower"} {
+			memnet.Run(t, role+" "+line, func(t *testing.T) {
+				leader, a, b := startHangingEnsemble(t, line)
+				pair := []*hangingServer{leader, a}
+				s, other := pair[i], pair[1-i]
+				w := s.watchTree()
+				resume := s.hangLoop(t, false)
+				memnet.Sleep(3500 * time.Millisecond)
+				_, missing := w.Leader()
+				assert.GreaterOrEqual(t, missing, 3*time.Second, "during the pause")
+
+				resumeFirst, resumeSecond := other.hangLoop(t, false), b.hangLoop(t, false)
+				resume()
+				for range 10 {
+					memnet.Sleep(100 * time.Millisecond)
+					address, missing := w.Leader()
+					require.Empty(t, address)
+					require.GreaterOrEqual(t, missing, 3*time.Second, "after the pause")
+				}
+
+				resumeFirst()
+				resumeSecond()
+				wait.Until(t, "new contact", func() bool {
+					address, missing := w.Leader()
+					return address != "" && missing < time.Second
+				})
+			})
+		}
+	}
+}
+
+func TestDiscoveryOnAnIdleEnsembleHasALeader(t *testing.T) {
+	for _, line := range []string{"", "zebu.fastFailover=false"} {
+		for _, n := range []int{1, 3} {
+			memnet.Run(t, fmt.Sprint(n, " ", line), func(t *testing.T) {
+				leader, _ := startHangingMembers(t, hangingConfigs(t, n, line))
+				w := leader.watchTree()
+				for range 300 {
+					memnet.Sleep(100 * time.Millisecond)
+					address, missing := w.Leader()
+					require.NotEmpty(t, address)
+					require.Less(t, missing, time.Second)
+				}
+			})
+		}
+	}
+}
