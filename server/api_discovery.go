@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -135,8 +134,7 @@ func (w *TreeWatch) startConfirmation(now proto.Millis) {
 	}
 	go func() {
 		defer w.confirming.Store(false)
-		err := w.ReadPoint(context.Background()) // it has its own timeout
-		if err == nil || err == mvcc.ErrMixedEnsemble {
+		if w.ReadPoint(context.Background()) == nil { // it has its own timeout
 			w.confirmedAt.Store(int64(now))
 			w.loop.in.Wake()
 		}

@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -38,7 +37,7 @@ func (a *snapshotAPI) catchUp() error {
 		return errNotServing
 	}
 	err := a.etcd.treeReadPoint(context.Background()) // it has its own timeout
-	if err != nil && err != mvcc.ErrMixedEnsemble {
+	if err != nil {
 		return fmt.Errorf("cannot confirm the state with a quorum: %w", err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"sync"
 	"testing"
 	"time"
 
@@ -116,11 +117,29 @@ func TestSnapshotBehindAnObserverMaster(t *testing.T) {
 			cfg.Quorum.ObserverMasterPort = memnet.Ports(t, 1)
 			cfg.Quorum.FastFailover = false
 		}
-		_, followers := startHangingMembers(t, configs[:3])
+		leader, followers := startHangingMembers(t, configs[:3])
 		configs[3].Quorum.ObserverMasterPort = followers[0].env.Config.Quorum.ObserverMasterPort
 		observer := startHanging(t, configs[3])
 		awaitServing(t, observer.Server)
-		assert.NoError(t, errorOnly(observer.WriteSnapshot(io.Discard)))
+		w, c := observer.watchTree(), newClient(t, leader.Server)
+		assert.NoError(t, w.ReadPoint(t.Context()))
+
+		resume := followers[0].hangLoop(t, false)
+		want := mustCreate(c, "/a")
+		time.AfterFunc(100*time.Millisecond, resume)
+		var snapshots sync.WaitGroup
+		for range 3 {
+			snapshots.Go(func() {
+				got, err := observer.WriteSnapshot(io.Discard)
+				assert.NoError(t, err)
+				assert.GreaterOrEqual(t, got, want)
+			})
+		}
+		mustCreate(newClient(t, observer.Server), "/b") // a write can share the queue with a sync
+		snapshots.Wait()
+
+		followers[0].hangLoop(t, false)
+		assert.Error(t, errorOnly(observer.WriteSnapshot(io.Discard)), "without its master")
 	})
 }
 

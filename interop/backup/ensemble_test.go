@@ -209,7 +209,7 @@ func TestMixedEnsemble(t *testing.T) {
 	c.Close()
 	n := &node{t: t, admin: loopback(port)}
 	snapshot := n.request("GET", "/commands/snapshot", nil, "Authorization", "ip")
-	assert.Equal(t, 200, snapshot.StatusCode, "a snapshot under a leader without a read index")
+	assert.Equal(t, 200, snapshot.StatusCode, "a snapshot after a sync with ZooKeeper")
 	flags := zebu(t, 0, `- "/lost".*member:(.*)`, "restore", dir, "-n", "--old", loopback(port))[1]
 	for _, m := range e.Members {
 		e.Kill(m.ID)

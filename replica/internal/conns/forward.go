@@ -31,11 +31,15 @@ func (t *Table) Forward(c *Conn, req *requests.Request) proto.QuorumPacket {
 // without fast failover uses it instead of a claim. The leader responds to the sync after it has
 // committed the writes of the session's earlier connections, so [Exclusive.MatchForwarded] cannot
 // mistake those writes for new requests.
+func (t *Table) ResumeBarrier() proto.QuorumPacket { return t.Barrier(0) }
+
+// Barrier returns a sync to forward, for which no client waits. [Exclusive.AnswerSync] returns id
+// when the leader has responded.
 //
 // The sync has no session, because an observer master (a follower that relays for observers)
 // disconnects an observer that forwards a request of a session that has moved.
-func (t *Table) ResumeBarrier() proto.QuorumPacket {
-	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync})
+func (t *Table) Barrier(id int64) proto.QuorumPacket {
+	t.pending.push(pendingWrite{zxid: unknownZxid, op: proto.OpSync, barrier: id})
 	// The cxid 1 distinguishes this sync from the leader's own transactions, which have no session
 	// and the cxid 0.
 	f := proto.ForwardedRequest{Cxid: 1, Op: proto.OpSync, Body: proto.AppendStr(nil, "/")}
@@ -100,18 +104,20 @@ func (x Exclusive) dropOldest(n int) {
 }
 
 // AnswerSync answers the oldest forwarded sync, when a SYNC arrives from the leader. The leader has
-// skipped any pending requests before that sync, so they are dropped.
-func (x Exclusive) AnswerSync() {
+// skipped any pending requests before that sync, so they are dropped. If the sync is a
+// [Table.Barrier], it returns its id, and otherwise 0.
+func (x Exclusive) AnswerSync() (barrier int64) {
 	for i := range x.pending.len() {
 		p := x.pending.at(i)
 		if p.op != proto.OpSync || p.zxid != unknownZxid {
 			continue
 		}
-		p.zxid = x.state.Applied
+		p.zxid, barrier = x.state.Applied, p.barrier
 		x.dropOldest(i)
 		x.answerUpTo(x.state.Applied, nil)
-		return
+		break
 	}
+	return barrier
 }
 
 // MarkActive records that the client of c was active, so that this learner reports its session in
