@@ -39,7 +39,7 @@ func (d *Dir) zxidAt(
 	for _, b := range d.Backups {
 		if b.First.Zxid > last {
 			last = b.First.Zxid
-			line.Add(last, b.First.Time)
+			line.addSnapshot(last, b.First.Time)
 		}
 		if b.Last.Zxid > last {
 			damage := b.readLog(ctx, Target{}, progress, add)

@@ -23,6 +23,8 @@ type Timeline struct {
 	last       stamp
 	candidates []stamp    // the states after which the time passes the target
 	steps      []interval // the time goes back in them
+	// snapshotPassed says that the last state is a snapshot, and has added the last candidate.
+	snapshotPassed bool
 }
 
 // stamp is a state and its time.
@@ -44,6 +46,10 @@ func (i interval) describeStep() string {
 // Add adds the next state.
 func (l *Timeline) Add(z proto.Zxid, at time.Time) {
 	next := interval{l.last, stamp{z, at}}
+	if l.snapshotPassed && !at.After(l.Target) && next.length() >= -clockSkew {
+		l.candidates = l.candidates[:len(l.candidates)-1]
+	}
+	l.snapshotPassed = false
 	if l.lastIsIncluded() && at.After(l.Target) {
 		l.candidates = append(l.candidates, l.last)
 	}
@@ -51,6 +57,17 @@ func (l *Timeline) Add(z proto.Zxid, at time.Time) {
 		l.steps = append(l.steps, next)
 	}
 	l.last = next.to
+}
+
+// addSnapshot adds the state of a backup's snapshot. Its time is from a member that can lag and has
+// its own clock. So within clockSkew, the states before and after it overrule that time.
+func (l *Timeline) addSnapshot(z proto.Zxid, at time.Time) {
+	if behind := l.last.time.Sub(at); behind > 0 && behind <= clockSkew {
+		at = l.last.time
+	}
+	passes := l.lastIsIncluded() && at.After(l.Target)
+	l.Add(z, at)
+	l.snapshotPassed = passes
 }
 
 func (l *Timeline) lastIsIncluded() bool {

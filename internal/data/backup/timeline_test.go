@@ -21,19 +21,23 @@ func backupsWithTimes(t *testing.T, times []proto.Millis) *Dir {
 		if i == 0 || i == 2 {
 			addBackup(t, d, z-1)
 		}
-		hdr := proto.TxnHeader{
-			ClientID: proto.SessionID(z),
-			Zxid:     z,
-			Time:     seconds * 1000,
-			Type:     proto.OpCreateSession,
-		}
-		var stream bytes.Buffer
-		w := NewWriter(&stream)
-		require.NoError(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
-		require.NoError(t, w.Position(positionAt(z)))
-		require.NoError(t, appendLog(d.newest(), stream.Bytes()))
+		appendTxnAt(t, d, z, seconds*1000)
 	}
 	return d
+}
+
+func appendTxnAt(t *testing.T, d *Dir, z proto.Zxid, at proto.Millis) {
+	hdr := proto.TxnHeader{
+		ClientID: proto.SessionID(z),
+		Zxid:     z,
+		Time:     at,
+		Type:     proto.OpCreateSession,
+	}
+	var stream bytes.Buffer
+	w := NewWriter(&stream)
+	require.NoError(t, w.Txn(proto.AppendInt32(hdr.Append(nil), 1000)))
+	require.NoError(t, w.Position(positionAt(z)))
+	require.NoError(t, appendLog(d.newest(), stream.Bytes()))
 }
 
 func loadAt505(t *testing.T, times []proto.Millis) (*State, error) {
@@ -83,5 +87,31 @@ func TestTimeThatSeveralStatesMatch(t *testing.T) {
 		if assert.ErrorContains(t, err, "--zxid", c.name) {
 			assert.Regexp(t, "(?s)"+c.want, err.Error(), c.name)
 		}
+	}
+}
+
+// A snapshot has the time of the member that was backed up, and a transaction that of the leader.
+func TestTimeAtASnapshotOfAnotherClock(t *testing.T) {
+	for _, c := range []struct {
+		name                    string
+		before, snapshot, after proto.Millis // the times of zxids 2, 3 and 4
+		want                    proto.Zxid   // 0 if several states match
+	}{
+		{"the member is ahead, or lags", 504_000, 505_200, 504_900, 4},
+		{"the member is behind", 505_100, 504_800, 505_200, 1},
+		{"the clocks agree", 504_000, 505_200, 505_300, 2},
+		{"a jump after the snapshot", 504_000, 900_000, 504_900, 0},
+		{"a jump before the snapshot", 505_100, 100_000, 505_200, 0},
+	} {
+		d := &Dir{Path: t.TempDir()}
+		addBackup(t, d, 1)
+		appendTxnAt(t, d, 2, c.before)
+		addBackup(t, d, 3).First.Time = time.UnixMilli(int64(c.snapshot))
+		appendTxnAt(t, d, 4, c.after)
+		appendTxnAt(t, d, 5, 510_000)
+		z, warning, err := d.zxidAt(t.Context(), time.Unix(505, 0), noProgress)
+		assert.Equal(t, c.want == 0, err != nil, "%s: %v", c.name, err)
+		assert.Equal(t, c.want, z, c.name)
+		assert.Empty(t, warning, c.name)
 	}
 }
