@@ -10,8 +10,11 @@ import (
 	"zebu/internal/data/persist"
 	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+	"zebu/proto"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
+	"zebu/storage"
 )
 
 // logWriter is the goroutine that does the jobs of the [logQueue], in order.
@@ -29,6 +32,8 @@ type logWriter struct {
 	slowSyncs atomic.Int64
 	// advanced is set after each sync of the log and each other job. A member's loop clears it.
 	advanced atomic.Bool
+	// observer may be nil.
+	observer KeysObserver
 }
 
 // newLogWriter returns a writer that has no history and no scheduler yet.
@@ -92,6 +97,7 @@ func (w *logWriter) append(job *logJob) error {
 	w.queue.appending.Start(now)
 	defer w.queue.appending.Stop()
 	w.env.Delays.Begin(delay.LogDisk, now)
+	w.showRecords(job.batch)
 	if job.roll {
 		log.Roll()
 	}
@@ -110,6 +116,22 @@ func (w *logWriter) append(job *logJob) error {
 	met.SyncProcessorFlushTime.Observe(took.Milliseconds())
 	met.LogTime.Observe(took.Microseconds())
 	return nil
+}
+
+// showRecords passes the etcd transactions of a batch to the observer.
+func (w *logWriter) showRecords(b *storage.Batch) {
+	for i := 0; w.observer != nil && i < b.Len(); i++ {
+		d := proto.NewDecoder(b.Txn(i))
+		var header proto.TxnHeader
+		header.Decode(&d)
+		if header.Type != proto.OpEtcd {
+			continue
+		}
+		record, _ := mvcc.DecodeRecord(d.Buf()) // the leader has checked it
+		if isDone := w.observer.BeforeLog(record); isDone {
+			w.observer = nil
+		}
+	}
 }
 
 // markInterval is the time between two syncs of the record of how far the history goes.

@@ -44,6 +44,7 @@ type loop struct {
 	treeWatch *TreeWatch        // nil if discovery is disabled
 	snapshots *snapshotter
 	progress  *health.Progress
+	observer  KeysObserver // may be nil
 
 	ticks         *ticks
 	out           []byte // the buffer for replies and events
@@ -181,6 +182,7 @@ func (l *loop) queueOutputs() {
 		l.env.Metrics.TTLNodeCreatedCount.Add(ttl.Created)
 		l.env.Metrics.TTLNodeDeletedCount.Add(ttl.Deleted)
 	}
+	l.showKeys()
 	l.keys.QueueChanges(l.replica)
 	if len(outs) == 0 {
 		return
@@ -191,6 +193,16 @@ func (l *loop) queueOutputs() {
 		l.out = nil
 	}
 	l.replica.LendBuffer(l.out)
+}
+
+// showKeys passes the etcd keys to the observer.
+func (l *loop) showKeys() {
+	if l.observer == nil || l.replica.Etcd() == nil {
+		return
+	}
+	if isDone := l.observer.Observe(l.replica.Etcd()); isDone {
+		l.observer = nil
+	}
 }
 
 // maybeSnapshot counts applied transactions and their size, and starts a snapshot if one is due.

@@ -46,6 +46,17 @@ type Options struct {
 	PeerPort *peerport.Port
 	// BeforeListen, if it is set, is called when the state is restored and no port is open yet.
 	BeforeListen func()
+	// KeysObserver may be nil.
+	KeysObserver KeysObserver
+}
+
+// KeysObserver learns of changes of the etcd keys before clients do. A method that has returned
+// true is not called again. The two can run concurrently.
+type KeysObserver interface {
+	// BeforeLog gets each etcd transaction before it is written to the log.
+	BeforeLog(mvcc.Record) (isDone bool)
+	// Observe gets the keys at startup, and whenever they may have changed.
+	Observe(*mvcc.Store) (isDone bool)
 }
 
 // Server is a standalone server or a member of an ensemble. It starts and stops the parts. Its
@@ -142,6 +153,8 @@ func New(opt Options) (*Server, error) {
 		security.Close()
 		return nil, errors.Join(err, s.keys.Close(), s.store.Close())
 	}
+	writer.observer, s.loop.observer = opt.KeysObserver, opt.KeysObserver
+	s.loop.showKeys()
 	s.makeAPIs()
 	e.Incidents.Open(vfs.OS, e.Config.DataDir) // the store has locked the directory
 	if recovered.Damage != "" {

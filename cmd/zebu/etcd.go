@@ -25,7 +25,8 @@ func newEtcdCommand() *cobra.Command {
 to zebu named etcd does the same.
 
 The server keeps its files in DATA-DIR/zebu. If DATA-DIR contains the data of a
-single etcd member, the first startup imports it. etcd's files are never changed.
+single etcd member, the first startup imports it. At the first write, etcd's files
+move to DATA-DIR/member.before-zebu, and etcd can no longer start.
 There is no port for ZooKeeper clients unless --zookeeper-config sets one. The exit
 codes are those of 'zebu server'.
 

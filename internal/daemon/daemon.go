@@ -90,6 +90,7 @@ func Open(o Options) (*Daemon, error) {
 		Keys:         keys,
 		PeerPort:     o.PeerPort,
 		BeforeListen: ports.release,
+		KeysObserver: d.member.keysObserver(),
 	})
 	if err != nil {
 		return nil, serverError(err, exit.DataDir)

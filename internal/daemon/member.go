@@ -59,6 +59,14 @@ func (m *EtcdMember) setting(key string) string {
 	return m.flags.Server.Flags[key]
 }
 
+// keysObserver returns nil unless etcd could still start on its old data. m may be nil.
+func (m *EtcdMember) keysObserver() server.KeysObserver {
+	if m == nil || m.data.Retirement == nil {
+		return nil
+	}
+	return m.data.Retirement
+}
+
 // servesNoKeys reports whether a client port serves only probes and metrics.
 func (m *EtcdMember) servesNoKeys(p etcdPort) bool {
 	return !m.flags.JSON && slices.Contains(m.http, p)

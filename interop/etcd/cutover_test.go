@@ -27,6 +27,7 @@ import (
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/etcd/etcddir"
 )
 
 var (
@@ -233,6 +234,11 @@ func (c *cutover) requireSameAsEtcd() {
 			"%s was sent a snapshot", m.Name)
 	}
 	killAll(c.new...)
+	for _, m := range c.old {
+		if etcddir.IsTombstone(memberPath(m)) {
+			stepBack(c.T, m)
+		}
+	}
 	c.startEtcd(c.old...)
 	assert.Equal(c, slices.Repeat([]string{c.describe(c.old[0], 0)}, len(got)), got)
 }

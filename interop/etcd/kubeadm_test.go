@@ -89,6 +89,8 @@ func TestKubeadmImageChange(t *testing.T) {
 	startMembers(t, zebu, flags, m)
 	requireKeys(t, connectTo(t, second, secure), 2)
 	m.End(syscall.SIGTERM)
+	requireStartError(t, m, etcd, "not a directory", flags...)
+	stepBack(t, m)
 	if after := fileSums(t, filepath.Join(m.DataDir, "member")); after != before {
 		t.Errorf("etcd's files were\n%s\nand are\n%s", before, after)
 	}

@@ -106,6 +106,10 @@ func (d *disk) scan() {
 	})
 	d.err = cmp.Or(d.err, err)
 	for e, n := range before {
+		here, there := added[d.entries[e]], added[n]
+		if here != nil && there != nil && before[there.entry] == here.inode {
+			here.needs = there // each half of an exchange needs the other
+		}
 		if d.entries[e] == nil {
 			renamed := added[n]
 			isAtomic := renamed != nil && (renamed.dir == e.dir || n.current.mode.IsDir())

@@ -10,6 +10,7 @@
 //   - Each change of a directory since its last fsync may be lost, regardless of the others.
 //   - A rename is durable once its target directory is fsynced, and never loses the file. A file
 //     that has moved to another directory may also keep its old name, until that one is fsynced.
+//   - An exchange of two names in one directory is atomic.
 //
 // Owners, permissions and partly written blocks are not modelled.
 //

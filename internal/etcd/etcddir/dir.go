@@ -34,6 +34,8 @@ type Dir struct {
 	HasShrunk bool
 	// IsFenced means that the database has a fence.
 	IsFenced bool
+	// Summary describes the database. The log may have later writes.
+	Summary Summary
 
 	// [Dir.ReadLog] sets the following fields.
 
@@ -66,9 +68,18 @@ func (d *Dir) IsLocked() bool {
 	return errors.Is(err, bolterrors.ErrTimeout)
 }
 
+// IsTombstone reports whether path is a regular file. In place of "member", that makes etcd exit.
+func IsTombstone(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
 // Open opens the directories of etcd's flags --data-dir and --wal-dir. It returns nil if they have
 // no data of etcd.
 func Open(dataDir, walDir string) (*Dir, error) {
+	if IsTombstone(filepath.Join(dataDir, "member")) {
+		return nil, nil
+	}
 	d := At(dataDir, walDir)
 	if _, err := os.Stat(d.Database); errors.Is(err, fs.ErrNotExist) {
 		if logs, _ := fs.Glob(os.DirFS(d.wal), "*.wal"); len(logs) > 0 {
@@ -114,7 +125,10 @@ func (d *Dir) read(tx *bbolt.Tx) error {
 	if index := meta.Get([]byte("consistent_index")); index != nil {
 		d.applied = binary.BigEndian.Uint64(index)
 	}
-	d.IsFenced = len(fencesOf(tx)) > 0
+	d.IsFenced, d.Summary.Position = len(fencesOf(tx)) > 0, positionOf(tx)
+	if leases := tx.Bucket([]byte("lease")); leases != nil {
+		d.Summary.Leases = int64(leases.Stats().KeyN)
+	}
 	lastRevision, _ := keys.Cursor().Last()
 	d.Fingerprint = fmt.Sprintf("%d-%d-%x", tx.ID(), d.applied, lastRevision)
 	if removed := tx.Bucket([]byte("members_removed")); removed != nil {

@@ -19,6 +19,17 @@ type Position struct {
 	AuthEnabled  bool
 }
 
+// Summary differs between two states of a history if a client's write separates them.
+type Summary struct {
+	Position
+	Leases int64 // their number
+}
+
+// Summarize describes zebu's keys.
+func Summarize(keys *mvcc.Store) Summary {
+	return Summary{positionOfStore(keys), int64(keys.NumLeases())}
+}
+
 // enablesAuth reports whether p has authentication enabled, although it is not before limit, which
 // has it disabled. Enabling it changes no revision.
 func (p Position) enablesAuth(limit Position) bool {

@@ -93,6 +93,10 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	if err != nil || !m.state.Founded {
 		return c, err
 	}
+	if etcddir.IsTombstone(m.memberPath()) {
+		return nil, fmt.Errorf("%s has no data: put it back, or follow the steps in the file %[2]s. "+
+			"To start empty, remove %[2]s", m.path(""), m.memberPath())
+	}
 	cfg, err := conf.LoadEtcdMember(m.flags.Server)
 	if err != nil {
 		return nil, err

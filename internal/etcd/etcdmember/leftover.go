@@ -10,8 +10,7 @@ import (
 	"zebu/internal/etcd/etcddir"
 )
 
-// etcd's files stay as they are, because they are the way back. This file tells the user what that
-// means.
+// etcd's files are kept, because they are the way back. This file names them in messages.
 
 // v2Summary describes the keys of the v2 API in etcd's files.
 type v2Summary struct {
@@ -25,7 +24,7 @@ const maxV2Examples = 5
 func (m *Member) etcdPath() string { return strings.Join(m.etcdDirs(), " and ") }
 
 func (m *Member) etcdDirs() []string {
-	member := filepath.Join(m.flags.DataDir, "member")
+	member := m.memberPath()
 	wal := m.flags.WALDir
 	relative, err := filepath.Rel(member, wal)
 	isInside := err == nil && filepath.IsLocal(relative)
@@ -57,14 +56,6 @@ func (m *Member) reportV2Keys(old *etcddir.Dir) (searched bool) {
 			zap.Int("keys", v2.Count), zap.Strings("examples", v2.Examples))
 	}
 	return searched
-}
-
-// warnOutOfDate warns at each start while etcd's files exist.
-func (m *Member) warnOutOfDate(old *etcddir.Dir) {
-	m.warnOfLoss(fmt.Sprintf("etcd's files are no longer updated: the data is in %s. A copy of "+
-		"%s is not a current backup, and etcd would start with the old state. Back up with "+
-		"'etcdctl snapshot save'. When you no longer need the old state, move %s away",
-		m.path(""), old.Database, m.etcdPath()))
 }
 
 // warnOfLoss logs a warning, or an error if the log has no warnings. Nothing else tells the user.

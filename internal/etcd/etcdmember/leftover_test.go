@@ -23,11 +23,7 @@ func TestEachStartNamesWhatIsLeftBehind(t *testing.T) {
 		t.Helper()
 		logs.TakeAll()
 		m := must.Get(s.open())(t)
-		for _, text := range []string{"member/snap/db is not a current backup", "v2 API are left behind"} {
-			if logs.FilterMessageSnippet(text).Len() != want {
-				t.Fatalf("expected %d times %q in %v", want, text, logs.All())
-			}
-		}
+		require.Equal(t, want, logs.FilterMessageSnippet("v2 API are left behind").Len(), logs.All())
 		return m
 	}
 	v2 := etcddirtest.V2(pb.Request{Method: "PUT", Path: "/1/service/leader"})

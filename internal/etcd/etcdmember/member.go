@@ -68,6 +68,8 @@ type state struct {
 	Forced bool `json:"forced,omitempty"`
 	// Etcd is the fingerprint that etcd's data had at the first start.
 	Etcd string `json:"etcd,omitempty"`
+	// Imported describes the keys after the import. If it is nil, etcd's database counts.
+	Imported *etcddir.Summary `json:"imported,omitempty"`
 	// V2 is nil until etcd's data has been searched for keys of the v2 API.
 	V2      *v2Summary                    `json:"v2Keys,omitempty"`
 	Members map[proto.ServerID]attributes `json:"members"`
@@ -81,6 +83,8 @@ type Member struct {
 	// Keys are the keys that a cutover has loaded for the server, or nil. Users has their users.
 	Keys  *persist.OpenKeys
 	Users *auth.Keeper
+	// Retirement is nil unless etcd could still start on its old data.
+	Retirement *Retirement
 
 	flags *etcdflags.Flags
 	tls   *peerport.TLS
@@ -138,14 +142,12 @@ func (m *Member) open(ctx context.Context) (*Member, error) {
 		return nil, err
 	}
 	m.recordStart()
-	if old != nil {
-		m.warnOutOfDate(old)
-	}
 	if mayBeCleared {
 		if err := m.checkOtherCluster(ctx); err != nil {
 			return nil, err
 		}
 	}
+	m.keepEtcdOut(old)
 	return m, nil
 }
 

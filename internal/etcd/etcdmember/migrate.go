@@ -240,12 +240,8 @@ func (m *Member) checkImportIsCurrent(
 	if err := errors.Join(keys.Err, imported.Close()); err != nil {
 		return err
 	}
-	position := etcddir.Position{
-		Revision:     keys.Revision,
-		AuthRevision: keys.AuthRevision,
-		AuthEnabled:  keys.AuthEnabled,
-	}
-	later, err := old.HasWritesAfter(position, writes)
+	m.state.Imported = summarize(keys)
+	later, err := old.HasWritesAfter(m.state.Imported.Position, writes)
 	if err == nil && !later && imported.IsFenced {
 		return m.checkNotForced(old)
 	}
@@ -278,7 +274,8 @@ func (m *Member) importEtcd(old *etcddir.Dir, writes []mvcc.Record, shared bool)
 	if err != nil {
 		return err
 	}
-	m.log.Info("imported etcd's data; etcd's files will not be updated",
+	m.state.Imported = summarize(made)
+	m.log.Info("imported etcd's data",
 		zap.Int64("keys", made.Keys), zap.Int64("revision", made.Revision),
 		zap.Int64("leases", made.Leases))
 	if m.flags.ForceNewCluster && len(old.Members) > 1 {

@@ -89,7 +89,8 @@ func (m *Member) checkOtherCluster(ctx context.Context) error {
 			serves = serves || (a.Serves() && a.ID == m.state.ClusterID)
 		}
 	}
-	mayJoin := !serves && (m.flags.Existing || m.state.Etcd != "")
+	isCleared := m.state.Etcd != "" && !etcddir.IsTombstone(m.memberPath())
+	mayJoin := !serves && (m.flags.Existing || isCleared)
 	for peer, a := range answers {
 		c, err := quorum.ParseConfig(a.Config)
 		if err != nil {

@@ -107,7 +107,7 @@ func (p *etcdPod) admit(ctx context.Context) error {
 		return errBesideEtcd
 	case exists(files.Dir(dir)):
 		return nil // a snapshot has been imported
-	case exists(filepath.Join(p.flags.DataDir, "member")):
+	case exists(filepath.Join(p.flags.DataDir, "member", "snap")):
 		p.warnf("the volume has etcd's data. If the server refuses it, see " + moveSteps)
 		return nil
 	case found.config != nil:

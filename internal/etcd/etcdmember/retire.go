@@ -1,0 +1,148 @@
+package etcdmember
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+
+	"zebu/internal/data/datadir"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
+)
+
+// etcd would serve an outdated DIR/member, and would start empty without one. It exits if that is a
+// regular file, the tombstone.
+
+// keptName is the name of etcd's directory once the tombstone has taken its place.
+const keptName = "member.before-zebu"
+
+const tombstoneText = `This file keeps etcd from starting here. The data is in the directory "zebu",
+and has writes that etcd lacks. Start 'zebu etcd' instead.
+
+To back up, run 'etcdctl snapshot save'. To return to etcd with all writes, restore
+such a snapshot into a new directory: see "Rolling back" in zebu's replace-etcd.md.
+
+To start zebu 0.9.0 or older, or etcd WITHOUT the writes made to zebu, stop zebu,
+keep etcd from restarting, and run in this directory:
+
+  rm member && mv %[1]s member
+
+If %[1]s is gone, zebu 0.9.0 starts anyway, but etcd starts EMPTY.
+`
+
+func (m *Member) memberPath() string { return filepath.Join(m.flags.DataDir, "member") }
+
+func (m *Member) keptPath() string { return filepath.Join(m.flags.DataDir, keptName) }
+
+func summarize(keys datadir.OfflineEtcd) *etcddir.Summary {
+	position := etcddir.Position{
+		Revision:     keys.Revision,
+		AuthRevision: max(keys.AuthRevision, 1), // that of a new cluster
+		AuthEnabled:  keys.AuthEnabled,
+	}
+	return &etcddir.Summary{Position: position, Leases: keys.Leases}
+}
+
+// keepEtcdOut makes sure that etcd cannot start on outdated data, or without data. old may be nil.
+func (m *Member) keepEtcdOut(old *etcddir.Dir) {
+	hasMigrated := m.state.Etcd != "" || exists(m.keptPath())
+	switch {
+	case old != nil:
+		m.Retirement = &Retirement{m: m, etcd: old.Summary, modified: m.modTimes().Etcd}
+		if m.state.Imported != nil { // it includes the writes that are only in etcd's WAL
+			m.Retirement.etcd = *m.state.Imported
+		}
+	case hasMigrated && !etcddir.IsTombstone(m.memberPath()): // it is missing or empty
+		(&Retirement{m: m}).retireIf(true)
+	}
+}
+
+func writeTombstone(path, kept string) error {
+	return vfs.ReplaceFile(vfs.OS, path, fmt.Appendf(nil, tombstoneText, kept))
+}
+
+// Retirement exchanges etcd's directory for the tombstone once this member has a write that etcd
+// lacks. Until then etcd can simply be started again. The methods report whether that is over.
+type Retirement struct {
+	m        *Member
+	etcd     etcddir.Summary
+	modified int64 // the modification time of etcd's database
+
+	mu                   sync.Mutex
+	isFenced, isDisarmed bool // the keys have a fence; the log may have lifted it
+	isDone               bool
+}
+
+// BeforeLog must get each record before it is logged. So a quorum has the tombstone before a write
+// is acknowledged.
+func (r *Retirement) BeforeLog(record mvcc.Record) (isDone bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isWrite := true
+	switch request := record.Request.(type) {
+	case *pb.AlarmRequest:
+		r.isDisarmed = r.isDisarmed || request.Action == pb.AlarmRequest_DEACTIVATE
+		isWrite = false
+	case *pb.InternalAuthenticateRequest, *pb.LeaseCheckpointRequest, *pb.CompactionRequest:
+		isWrite = false
+	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest,
+		*pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
+		isWrite = !r.isFenced || r.isDisarmed
+	}
+	return r.retireIf(isWrite)
+}
+
+// Observe must get the keys at startup and after each change. It finds the writes that have come
+// with a leader's snapshot, or were made under an earlier release.
+func (r *Retirement) Observe(keys *mvcc.Store) (isDone bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isFenced = len(keys.Alarms(pb.AlarmType_CORRUPT)) > 0
+	isSynced := !keys.Empty()
+	return r.retireIf(isSynced && etcddir.Summarize(keys) != r.etcd)
+}
+
+func (r *Retirement) retireIf(isOutdated bool) (isDone bool) {
+	if !isOutdated || r.isDone {
+		return r.isDone
+	}
+	r.isDone = true
+	if err := r.exchange(); err != nil {
+		r.m.warnOfLoss("cannot replace "+r.m.memberPath()+" with a file, so etcd could start "+
+			"there without the writes made to zebu. Do not start etcd, and do not back up its files",
+			zap.Error(err))
+	}
+	return true
+}
+
+func (r *Retirement) exchange() error {
+	m, member := r.m, r.m.memberPath()
+	if !exists(member) {
+		return writeTombstone(member, keptName)
+	}
+	// The next start must find a restored directory, and refuse to serve zebu's older data.
+	db, err := os.Stat(etcddir.At(m.flags.DataDir, "").Database)
+	if err == nil && db.ModTime().UnixNano() != r.modified {
+		return fmt.Errorf("%s has changed since zebu started", member)
+	}
+	kept := m.keptPath()
+	// A tombstone there is from an interrupted attempt, anything else from an earlier migration.
+	for n := 2; exists(kept) && !etcddir.IsTombstone(kept); n++ {
+		kept = fmt.Sprint(m.keptPath(), ".", n)
+	}
+	if err := writeTombstone(kept, filepath.Base(kept)); err != nil {
+		return err
+	}
+	if err := vfs.Exchange(member, kept); err != nil {
+		_ = os.Remove(kept) // it would only mislead
+		return err
+	}
+	m.log.Info("this member has a write that etcd lacks, so a file that keeps etcd from starting "+
+		"has replaced "+member, zap.String("oldFiles", kept))
+	return vfs.OS.SyncDir(m.flags.DataDir)
+}

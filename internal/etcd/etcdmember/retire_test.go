@@ -1,0 +1,170 @@
+package etcdmember
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"zebu/auth"
+	"zebu/internal/data/persist"
+	"zebu/internal/dev/must"
+	"zebu/internal/dev/powercut"
+	"zebu/internal/etcd/etcddir"
+	"zebu/internal/etcd/etcddir/etcddirtest"
+	"zebu/mvcc"
+)
+
+var aPut = &pb.PutRequest{Key: []byte("new")}
+
+// migrateAlone imports old as the only member of etcd.
+func (s *site) migrateAlone(old etcddirtest.Dir) *Member {
+	if runtime.GOOS == "windows" {
+		s.Skip("Windows cannot exchange two names")
+	}
+	old.PeerURLs, old.Self, old.Changes = s.urls[:1], 1, []etcddirtest.Change{{Key: "a"}}
+	old.Write(s.T, s.dir)
+	return must.Get(s.open())(s)
+}
+
+// withKeys calls use with the member's keys, and does not save its changes.
+func (s *site) withKeys(use func(*mvcc.Store)) {
+	options := mvcc.Options{Authority: must.Get(auth.New(auth.Options{}))(s).Authority}
+	keys := must.Get(persist.BadgerKeys(Dir(s.dir), options, zap.NewNop()).OpenCurrent())(s)
+	defer keys.Close()
+	use(keys.Store)
+}
+
+func (s *site) isRetired() bool { return etcddir.IsTombstone(filepath.Join(s.dir, "member")) }
+
+func TestRecordsThatRetireEtcdsDirectory(t *testing.T) {
+	disarm := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}
+	harmless := []mvcc.Message{
+		&pb.AlarmRequest{}, &pb.InternalAuthenticateRequest{}, &pb.LeaseCheckpointRequest{}, &pb.CompactionRequest{},
+	}
+	for name, c := range map[string]struct {
+		isFenced bool
+		before   []mvcc.Message
+		write    mvcc.Message
+	}{
+		"a put":                   {false, append(harmless, disarm), aPut},
+		"a lease":                 {false, nil, &pb.LeaseGrantRequest{}},
+		"a user during the fence": {true, append(harmless, aPut, &pb.TxnRequest{}), &pb.AuthUserAddRequest{}},
+		"a put after the fence":   {true, []mvcc.Message{aPut, disarm}, aPut},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			r := s.migrateAlone(etcddirtest.Dir{IsFenced: c.isFenced}).Retirement
+			s.withKeys(func(keys *mvcc.Store) {
+				for _, request := range c.before {
+					require.False(t, r.Observe(keys))
+					require.False(t, r.BeforeLog(mvcc.NewRecord(request)), "%T", request)
+				}
+				require.False(t, r.Observe(keys) || s.isRetired())
+			})
+			assert.True(t, r.BeforeLog(mvcc.NewRecord(c.write)) && s.isRetired())
+			assert.Nil(t, must.Get(s.open())(t).Retirement)
+		})
+	}
+}
+
+func TestKeysThatRetireEtcdsDirectory(t *testing.T) {
+	for name, write := range map[string]mvcc.Message{
+		"key": aPut, "lease": &pb.LeaseGrantRequest{ID: 9, TTL: 60}, "role": &pb.AuthRoleAddRequest{Name: "r"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			old := etcddirtest.Dir{Leases: []int64{7}}
+			isUpgrade := name == "lease"
+			if !isUpgrade {
+				old.Logged = []raftpb.Entry{etcddirtest.Put("only in the WAL")}
+			}
+			if m := s.migrateAlone(old); isUpgrade {
+				m.state.Imported = nil
+				require.NoError(t, m.save())
+			}
+			r := must.Get(s.open())(t).Retirement
+			s.withKeys(func(keys *mvcc.Store) {
+				require.False(t, r.Observe(keys))
+				must.Get(keys.Apply(keys.Applied()+1, must.Get(mvcc.NewRecord(write).Encode())(t)))(t)
+				assert.True(t, r.Observe(keys) && s.isRetired())
+			})
+		})
+	}
+}
+
+func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
+	s := newSite(t)
+	must.Get(s.open())(t)
+	require.NoFileExists(t, s.dir+"/member", "etcd has never run here")
+	s.remove("zebu")
+	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+	s.remove("member")
+	r.BeforeLog(mvcc.NewRecord(aPut))
+	require.True(t, s.isRetired(), "removed while zebu ran")
+	s.remove("member")
+	must.Get(s.open())(t)
+	require.True(t, s.isRetired(), "removed before a start")
+	s.remove("member")
+	require.NoError(t, os.Mkdir(s.dir+"/member", 0o700))
+	must.Get(s.open())(t)
+	require.True(t, s.isRetired(), "emptied before a start")
+
+	s.remove("zebu")
+	_, err := s.open()
+	require.ErrorContains(t, err, "To start empty, remove "+filepath.Join(s.dir, "member"))
+	s.remove("member")
+	must.Get(s.open(s.all()))(t)
+	require.True(t, s.isRetired(), "after a wipe")
+}
+
+func TestDirectoryThatIsRestoredWhileZebuRunsStays(t *testing.T) {
+	s := newSite(t)
+	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+	require.NoError(t, os.Chtimes(s.dir+"/member/snap/db", time.Time{}, time.Now().Add(time.Hour)))
+	r.BeforeLog(mvcc.NewRecord(aPut))
+	_, err := s.open()
+	require.ErrorContains(t, err, "has changed since zebu created")
+}
+
+// The name is never free, etcd's files are never lost, and each failure causes a warning.
+func TestPowerCutInRetirement(t *testing.T) {
+	s := newSite(t)
+	s.migrateAlone(etcddirtest.Dir{})
+	s.remove("zebu/version-2") // no step reads it
+	want := must.Get(os.ReadFile(s.dir + "/member/snap/db"))(t)
+	retire := func(func(string)) error {
+		core, warnings := observer.New(zap.WarnLevel)
+		s.log = zap.New(core)
+		m, err := s.open()
+		if err == nil && m.Retirement != nil {
+			m.Retirement.BeforeLog(mvcc.NewRecord(aPut))
+		}
+		if warnings.FilterMessageSnippet("Do not start etcd").Len() > 0 {
+			return errors.New("it has warned")
+		}
+		return err
+	}
+	powercut.Sweep(t, powercut.Command{
+		Dir: s.dir,
+		Run: retire,
+		Check: func(state powercut.State) {
+			if !s.isRetired() {
+				require.False(t, state.Done)
+				require.FileExists(t, s.dir+"/member/snap/db")
+				require.NoError(t, retire(nil))
+			}
+			require.Contains(t, string(must.Get(os.ReadFile(s.dir+"/member"))(t)), "mv "+keptName+" member")
+			require.Equal(t, want, must.Get(os.ReadFile(filepath.Join(s.dir, keptName, "snap/db")))(t))
+		},
+	})
+}
