@@ -79,6 +79,44 @@ func TestPowerCutAtEachCall(t *testing.T) {
 	}
 }
 
+// Close would report the failure too, but only after the caller has relied on the step.
+func TestEachFailedFsyncIsReported(t *testing.T) {
+	var empty bytes.Buffer
+	require.NoError(t, mvcc.WriteImage(&empty, (&mvcc.Memory{}).View()))
+	for name, step := range map[string]sweptStep{
+		"open": func(*sweptRun) error { return nil },
+		"import": func(r *sweptRun) error {
+			_, err := r.b.Import(bytes.NewReader(empty.Bytes()))
+			return err
+		},
+		"a segment":    putOf(objectSize),
+		"a value file": putOf(60_000),
+		"obsolete files": func(r *sweptRun) error {
+			r.b.version++
+			r.b.obsolete.add(r.b.version, []obsoleteFile{{remove: func() error { return nil }, size: 1}})
+			return r.b.freeObsolete(0)
+		},
+		"too many unsynced batches": func(r *sweptRun) error {
+			r.b.seq += maxUnsynced
+			return r.b.Commit(&mvcc.Batch{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			root := memoryDir(t)
+			powercut.FailSyncs(t, root, func() error {
+				r := &sweptRun{dir: filepath.Join(root, "etcd", "0"), note: func(string) {}}
+				if err := r.open(); err != nil {
+					return err
+				}
+				defer r.b.Close()
+				defer r.b.fail(errors.New("killed")) // so that Close does not fsync
+				return step(r)
+			})
+		})
+	}
+}
+
 // scratchFiles are the files that Open removes or ignores.
 var scratchFiles = []string{
 	"*.copy", "*.new", "*.vlog", "DISCARD", "*KEYREGISTRY", "MANIFEST-REWRITE",

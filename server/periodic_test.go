@@ -26,6 +26,7 @@ import (
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/internal/incident"
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
@@ -336,6 +337,29 @@ func TestMarkIsSyncedAtIntervals(t *testing.T) {
 				awaitMark(t, s)
 			}
 		}
+	})
+}
+
+func TestFailedSyncOfTheMarkIsLogged(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		cfg := etcdConfig(t)
+		cfg.Log.ForceSync = true
+		core, logs := observer.New(zap.WarnLevel)
+		var isBroken atomic.Bool
+		disk := vfs.NewFaulty(vfs.OS, func(op vfs.Op, name string) *vfs.Fault {
+			if op == vfs.OpSync && filepath.Base(name) == "historyEnd" && isBroken.Load() {
+				return &vfs.Fault{Err: assert.AnError}
+			}
+			return nil
+		})
+		s, _ := startWith(t, Options{Config: cfg, Log: zap.New(core), FS: disk})
+		isBroken.Store(true)
+		s.mustPut(t, "a", "1")
+		wait.Until(t, "a warning", func() bool {
+			return logs.FilterMessage("cannot write the end-of-history marker").Len() > 0
+		})
+		isBroken.Store(false)
+		s.mustPut(t, "b", "1") // only a new write clears the error
 	})
 }
 

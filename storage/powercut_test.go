@@ -51,6 +51,13 @@ func scenarios() map[string]scenario {
 		"resync":                  {running, []step{resync(24), logBatch}},
 		"resync to an older zxid": {running, []step{resync(16), logBatch}},
 		"resync after divergence": {running, []step{diverge, resync(12), logBatch}},
+		"start after an interrupted resync": {
+			[]step{start, func(m *machine) error {
+				m.mayEndAt(24)
+				return errors.Join(m.s.BeginReplace(24), writeSnapshot(m.s, 24))
+			}},
+			running,
+		},
 		"resync after a loss": {
 			[]step{remove(logsAt + "log.11"), settle, mustRefuse},
 			[]step{start, resume},
@@ -87,18 +94,38 @@ func scenarios() map[string]scenario {
 	}
 }
 
-// TestPowerCutAtEachCall cuts the power before each call that changes the disk, and after each
-// step. It repeats that with a kill or an error at each fsync (at the level long, at each call),
-// and goes on cutting while the server restarts and logs again.
-func TestPowerCutAtEachCall(t *testing.T) {
-	syncsOnly := !level.Long()
+func baseOfScenarios(t *testing.T) (*machine, diskFiles) {
 	base := newMachine(t, diskFiles{})
 	require.NoError(t, base.do(wipe, start, enterEpoch))
 	for range 4 {
 		require.NoError(t, base.do(snapshot, logBatch, roll))
 	}
 	require.NoError(t, base.do(logBatch, stop))
-	files := base.disk.lose(func() bool { return false })
+	return base, base.disk.lose(func() bool { return false })
+}
+
+// A power cut cannot show an ignored error if a later fsync does the same work.
+func TestEachFailedFsyncIsReported(t *testing.T) {
+	base, files := baseOfScenarios(t)
+	for name, sc := range scenarios() {
+		for call, faulted := 1, true; faulted; call++ {
+			m := newMachine(t, files)
+			m.least, m.most, m.syncsOnly = base.least, base.most, true
+			require.NoError(t, m.do(sc.before...))
+			m.untilFault, m.previous = call, ""
+			err := m.do(sc.swept...)
+			require.False(t, m.mustFail && err == nil, "%s: %s is not reported", name, m.fault)
+			faulted = m.fault != ""
+		}
+	}
+}
+
+// TestPowerCutAtEachCall cuts the power before each call that changes the disk, and after each
+// step. It repeats that with a kill or an error at each fsync (at the level long, at each call),
+// and goes on cutting while the server restarts and logs again.
+func TestPowerCutAtEachCall(t *testing.T) {
+	syncsOnly := !level.Long()
+	base, files := baseOfScenarios(t)
 	for name, sc := range scenarios() {
 		t.Run(name, func(t *testing.T) {
 			checked := map[string]bool{}
@@ -154,6 +181,8 @@ type machine struct {
 	untilFault int             // counts the calls down
 	kills      bool            // the fault is a kill, and not an error
 	isKilled   bool
+	mustFail   bool   // the fault is a failed fsync that the step must report
+	previous   string // the file of the last call
 	fault      string // what has happened
 }
 
@@ -195,6 +224,11 @@ func (m *machine) onCall(op vfs.Op, name string) *vfs.Fault {
 	}
 	call := fmt.Sprint(op, " ", name)
 	m.cutPower(call)
+	// A recorder only warns of some failures. Its package tests that.
+	isOfMark := strings.Contains(name, "historyEnd") ||
+		(op == vfs.OpSyncDir && strings.Contains(m.previous, copyPrefix+"historyEnd")) ||
+		(op == vfs.OpSyncDir && m.isFull && strings.HasSuffix(m.previous, "historyEnd"))
+	m.previous = name
 	m.untilFault--
 	switch {
 	case m.untilFault != 0:
@@ -203,7 +237,7 @@ func (m *machine) onCall(op vfs.Op, name string) *vfs.Fault {
 		m.fault, m.isKilled = "a kill at "+call, true
 		return &vfs.Fault{Err: vfs.ErrCrashed}
 	}
-	m.fault = "an error at " + call
+	m.fault, m.mustFail = "an error at "+call, isSync && !isOfMark
 	// A start copies no snapshot or epoch, so it cannot save another program's from a failed fsync.
 	if op == vfs.OpSync && !slices.Contains(m.foreign, name) {
 		m.disk.FailSyncs(true) // no later fsync writes these pages

@@ -175,6 +175,18 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
+func TestFailedFsyncIsReported(t *testing.T) {
+	f := &file{journal: NewJournal(zap.NewNop()), path: filepath.Join(t.TempDir(), "events"), lines: 1}
+	f.fs = vfs.NewFaulty(vfs.OS, func(op vfs.Op, _ string) *vfs.Fault {
+		if op == vfs.OpSync {
+			return &vfs.Fault{Err: syscall.EIO}
+		}
+		return nil
+	})
+	require.NoError(t, os.WriteFile(f.path, nil, 0o600))
+	assert.ErrorIs(t, f.append(true), syscall.EIO)
+}
+
 func TestDiskThatHangsHoldsUpNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})

@@ -72,6 +72,24 @@ func TestPowerCutAfterManifestChange(t *testing.T) {
 	}
 }
 
+// Badger must get the error too, or it deletes a log whose table may be lost.
+func TestEachFailedFsyncOfTheManifestIsReported(t *testing.T) {
+	dir := t.TempDir()
+	flush := must.Get(ManifestRecord{{Id: 1}}.Encode())(t)
+	require.NoError(t, os.WriteFile(manifestPath(dir), append([]byte(manifestMagic), flush...), 0o600))
+	powercut.FailSyncs(t, dir, func() error {
+		g := NewMergeGuard(func(error) {}, nil)
+		g.Attach(dir)
+		defer g.Detach(dir)
+		f, err := os.OpenFile(manifestPath(dir), os.O_RDWR, 0)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return syncManifest(f)
+	})
+}
+
 // Records that came back would be mistaken for new ones with the same versions.
 func TestPowerCutAfterRemoveRecords(t *testing.T) {
 	dir := t.TempDir()

@@ -11,6 +11,7 @@ import (
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/powercut"
 	"zebu/internal/sys/vfs"
+	"zebu/mvcc"
 	"zebu/storage"
 )
 
@@ -164,4 +165,27 @@ func TestPowerCutKeepsANewDirectory(t *testing.T) {
 			}
 		},
 	})
+}
+
+func TestFailedFsyncOfARemovalIsReported(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(dir+"/file", nil, 0o600))
+	powercut.FailSyncs(t, dir, func() error { return remove(vfs.OS, dir+"/file") })
+}
+
+func TestFailedFsyncOfKeptKeysIsReported(t *testing.T) {
+	k := &Keys{FS: vfs.OS, Dir: t.TempDir()}
+	old := &OpenKeys{Dir: must.Get(k.makeDir(0))(t)}
+	salvaged := &OpenKeys{Store: must.Get(mvcc.Open(&mvcc.Memory{}, mvcc.Options{}))(t)}
+	r := &recoverer{h: &History{Keys: k}}
+	powercut.FailSyncs(t, k.Dir, func() error { return r.keepDamaged(old, salvaged) })
+}
+
+func TestFailedFsyncOfTheKeysStopsAnInstall(t *testing.T) {
+	s := newPlainServer(t, "member")
+	require.NoError(t, s.recover())
+	defer s.abandon()
+	s.h.SyncKeys = func() error { return ErrSyncFailed }
+	_, err := s.h.Install(s.r.Replica.Image(), nil, nil)
+	require.ErrorIs(t, err, ErrSyncFailed)
 }

@@ -29,8 +29,9 @@ type Kind string
 
 // The kinds of mutations.
 const (
-	Fsync      Kind = "fsync"      // an fsync is dropped
-	Permission Kind = "permission" // a check or one of its conditions is changed
+	Fsync      Kind = "fsync"       // an fsync is dropped
+	FsyncError Kind = "fsync-error" // the error of an fsync is ignored
+	Permission Kind = "permission"  // a check or one of its conditions is changed
 )
 
 // WriteMutations is [WriteOverlay] for mutations. Each has its index as its number.
@@ -74,10 +75,13 @@ type mutationFinder struct {
 	dropped  map[ast.Expr]bool // expressions that are dropped with their statement
 	repeats  map[string]int    // how often each change has occurred
 	found    []Mutation
+
+	unchecked map[ast.Expr]bool // expressions whose last result is assigned to _
 }
 
 func (f *mutationFinder) find(syntax *ast.File) []Mutation {
 	f.dropped, f.repeats = map[ast.Expr]bool{}, map[string]int{}
+	f.unchecked = map[ast.Expr]bool{}
 	for _, declaration := range syntax.Decls {
 		if function, ok := declaration.(*ast.FuncDecl); ok {
 			f.function, f.isCheck = function.Name.Name, f.decidesAccess(function)
@@ -102,6 +106,7 @@ func (f *mutationFinder) visit(node ast.Node) bool {
 	case *ast.SwitchStmt:
 		f.changeCases(n)
 	case *ast.AssignStmt:
+		f.unchecked[n.Rhs[len(n.Rhs)-1]] = f.text(n.Lhs[len(n.Lhs)-1]) == "_"
 		if f.text(n.Lhs[0]) == "perms" {
 			f.changePermissions(n, n.Rhs[0], needsAll)
 		}
@@ -124,6 +129,10 @@ func (f *mutationFinder) changeCall(call *ast.CallExpr) {
 	case callee == nil:
 	case f.isFsync(call):
 		f.addPart(Fsync, call, call.Fun, "is dropped", drop)
+		if !f.unchecked[call] {
+			f.addPart(FsyncError, call, call.Fun, "has its error ignored",
+				"mutant.IgnoreError(func() bool { return $bug }, $0)")
+		}
 	case refusalName.MatchString(callee.Name()):
 		f.addPart(Permission, call, call.Fun, "never refuses", drop)
 	case isPermissionCheck(callee):

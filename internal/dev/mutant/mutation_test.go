@@ -24,7 +24,7 @@ import (
 
 type file struct{}
 
-func (file) Sync() error  { print("sync "); return nil }
+func (file) Sync(...int) error  { print("sync "); return errors.ErrUnsupported }
 func (file) Close() error { print("close "); return nil }
 
 func Permits(perm int32) bool { return perm&proto.PermAdmin != 0 && perm > 0 }
@@ -48,7 +48,13 @@ func clip(b []byte, n int) (c []byte) {
 	panic(c)
 }
 
-func main() { _ = save(file{}) }
+func flush(f file) { _ = f.Sync() }
+
+func main() {
+	if err := save(file{}); err == nil {
+		print(" saved")
+	}
+}
 `
 
 // A small program has exactly the expected mutations. They compile, and each has a switch of its
@@ -92,7 +98,9 @@ func TestMutations(t *testing.T) {
 		"save: `Permits(proto.PermRead)` is false":                same,
 		"save: `print(\"admitted \")` is dropped":                 same,
 		"save: `f.Close()` is dropped":                            "sync done",
-		"fsync save: `f.Sync()` is dropped":                       "close done",
+		"fsync save: `f.Sync()` is dropped":                       "close done saved",
+		"fsync-error save: `f.Sync()` has its error ignored":      same + " saved",
+		"fsync flush: `f.Sync()` is dropped":                      same,
 		"permission Permits: `perm&proto.PermAdmin != 0` is true": admitted,
 		"permission Permits: `perm > 0` is true":                  same,
 		"Permits: `perm > 0` has >=":                              same,
@@ -108,6 +116,8 @@ func TestMutations(t *testing.T) {
 		"clip: `n < 3` has <=":                                    same,
 		"clip: `n < 3` is true":                                   same,
 		"clip: `slices.Clone(b)` does not copy":                   same,
-		"main: `_ = save(file{})` is dropped":                     "",
+		"main: `save(file{})` is dropped":                         " saved",
+		"main: `err == nil` is false":                             same,
+		"main: `print(\" saved\")` is dropped":                    same,
 	}, got)
 }

@@ -20,6 +20,8 @@ import (
 // call is a system call that changes a file.
 type call struct{ name, path string }
 
+func (c call) isSync() bool { return strings.Contains(c.name, "sync") }
+
 // intercepted describes the calls that change files. dir and path are the positions of the
 // arguments that name the file: a descriptor, and a path relative to it. path is 0 if there is none.
 var intercepted = map[uint32]struct {
@@ -178,7 +180,7 @@ func respond(listener int, root string, succeeds func(call) bool) {
 	switch {
 	case strings.HasPrefix(c.path+"/", root+"/") && !succeeds(c):
 		r.errno = -int32(unix.EIO)
-	case !strings.Contains(c.name, "sync"): // a real one would only take time
+	case !c.isSync(): // a real one would only take time
 		r.flags = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 	}
 	control(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&r))

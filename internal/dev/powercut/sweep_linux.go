@@ -53,6 +53,31 @@ func Sweep(t *testing.T, c Command) {
 	t.Logf("%d calls, %d states", whole.calls, len(s.seen))
 }
 
+// FailSyncs makes each fsync of a command below dir fail in a run of its own, and requires an
+// error. [Sweep] accepts success, if a later fsync does the same work or nothing depends on it.
+// tolerated has the path from dir of each fsync that may fail. Afterwards dir has its first state.
+func FailSyncs(t *testing.T, dir string, command func() error, tolerated ...string) {
+	t.Helper()
+	root, err := filepath.EvalSymlinks(dir)
+	require.NoError(t, err)
+	s := &sweep{Command: Command{Dir: root, Run: func(func(string)) error { return command() }}, t: t}
+	s.first = s.current()
+	whole := s.run(0, false)
+	require.NoError(t, whole.err, "an undisturbed run")
+	require.NotEmpty(t, whole.syncs, "fsyncs below %s", dir)
+	for _, n := range whole.syncs {
+		r := s.run(n, false)
+		if r.err != nil || !r.failed.isSync() { // a goroutine can change the numbers
+			continue
+		}
+		path, _ := filepath.Rel(root, r.failed.path)
+		i := slices.Index(tolerated, path)
+		require.NotEqual(t, -1, i, "%ssuccess", r.failure)
+		tolerated = slices.Concat(tolerated[:i], tolerated[i+1:])
+	}
+	require.NoError(t, s.first.replace(root))
+}
+
 type sweep struct {
 	Command
 	t     *testing.T
@@ -117,7 +142,9 @@ type run struct {
 
 	mu      sync.Mutex // guards the following, and disk
 	calls   int
+	syncs   []int  // the numbers of the calls that are fsyncs
 	failure string // describes the call that has failed
+	failed  call
 	state   State
 	cuts    []cut
 }
@@ -160,9 +187,13 @@ func (r *run) before(c call) bool {
 		r.failAt++
 	}
 	r.calls++
+	if c.isSync() {
+		r.syncs = append(r.syncs, r.calls)
+	}
 	where := fmt.Sprintf("call %d (%s %s)", r.calls, c.name, c.path)
 	if r.calls == r.failAt {
 		r.failure, r.state.HasFailed = "a failure of "+where+", and ", true
+		r.failed = c
 	}
 	if r.disk != nil {
 		r.disk.scan()

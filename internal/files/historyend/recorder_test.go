@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/internal/sys/vfs"
 )
@@ -68,6 +69,55 @@ func TestMarkOnAFullDiskOutlastsAPowerCut(t *testing.T) {
 		require.NoError(t, err)
 		if r.IsOpen() || finished {
 			assert.Equal(t, Mark{Open, 7}, end, "killed after %d changes", changes)
+		}
+	}
+}
+
+func TestEachFailedFsyncIsReported(t *testing.T) {
+	for name, run := range map[string]func(r *Recorder, fillDisk func()) error{
+		"a run": func(r *Recorder, _ func()) error {
+			return errors.Join(r.Logged(6, true), r.Logged(7, true), r.Sync(), r.Logged(8, false), r.Close())
+		},
+		"a truncation": func(r *Recorder, _ func()) error {
+			r.copy.mark.Zxid = 0 // a copy that cannot be lowered is removed without a report
+			return r.Lower(3)
+		},
+		"a removal": func(r *Recorder, _ func()) error { return r.Remove() },
+		"a loss":    func(r *Recorder, _ func()) error { r.SyncEvidence(); return nil },
+		"a start on a full disk": func(r *Recorder, fillDisk func()) error {
+			fillDisk()
+			return NewRecorder(r.Options).Set(7, true)
+		},
+		"forceSync=no": func(r *Recorder, _ func()) error {
+			r.NoSync = true
+			return r.Logged(6, true)
+		},
+	} {
+		for n := 1; ; n++ {
+			left, isFull := 0, false
+			r := recorderOn(vfs.NewFaulty(newDisk(t), func(op vfs.Op, _ string) *vfs.Fault {
+				if op == vfs.OpCreate && isFull {
+					return &vfs.Fault{Err: syscall.ENOSPC}
+				}
+				if op != vfs.OpSync && op != vfs.OpSyncDir {
+					return nil
+				}
+				if left--; left == 0 {
+					return &vfs.Fault{Err: syscall.EIO}
+				}
+				return nil
+			}))
+			core, warnings := observer.New(zap.WarnLevel)
+			r.Log = zap.New(core)
+			require.NoError(t, r.Set(5, true))
+			left = n
+			err := run(r, func() { isFull = true })
+			isReported, hasFailed := err != nil || warnings.Len() > 0, left <= 0
+			require.Equal(t, hasFailed, isReported, "fsync %d of %s", n, name)
+			if !hasFailed {
+				require.Greater(t, n, 1, name)
+				break
+			}
 		}
 	}
 }

@@ -67,3 +67,24 @@ func TestPowerCut(t *testing.T) {
 	m.sweep(!level.Long(), Options{}, zebu)
 	m.sweep(!level.Long(), undo, zooKeeper)
 }
+
+func TestEachFailedFsyncIsReported(t *testing.T) {
+	m := newSimulated(t)
+	m.version = "3.4.14"
+	const clientPort = "\nclientPortAddress=127.0.0.1\nclientPort="
+	m.setConfig(strings.Replace(m.read("/zoo.cfg"), ";127.0.0.1:", clientPort, 1))
+	for _, o := range []Options{{}, undo} {
+		run := func() error {
+			m.reboot()
+			m.syncs = true
+			defer func() { m.syncs = false }()
+			if out := m.migrate(m.Context(), o); strings.Contains(out, "error: ") {
+				return errors.New(out)
+			}
+			return nil
+		}
+		powercut.FailSyncs(t, m.root, run)
+		m.reboot()
+		require.NotContains(t, m.migrate(m.Context(), o), "error: ")
+	}
+}

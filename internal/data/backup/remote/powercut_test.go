@@ -80,3 +80,8 @@ func TestPowerCutInUpload(t *testing.T) {
 		})
 	}
 }
+
+func TestEachFailedFsyncOfTheJournalIsReported(t *testing.T) {
+	dir := t.TempDir()
+	powercut.FailSyncs(t, dir, func() error { return journal(dir).add("name", "line") })
+}

@@ -34,7 +34,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "selects the mutations of a draw")
 	flag.IntVar(&o.count, "n", 0, "draw this many mutations; 100, or all with -select or -since")
 	flag.IntVar(&o.jobs, "j", 4, "number of tests that run at the same time")
-	flag.StringVar(&o.kinds, "select", "", "only these mutations: fsync, permission, or both")
+	flag.StringVar(&o.kinds, "select", "", "only these mutations: fsync, fsync-error, permission")
 	flag.StringVar(&o.since, "since", "", "mutate only the lines changed since this `commit`")
 	flag.StringVar(&o.from, "from", "", "the files and directories to mutate, as in 'zab server/...'")
 	flag.StringVar(&o.tests, "tests", "", "the directories whose tests run")

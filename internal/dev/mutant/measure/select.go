@@ -27,8 +27,9 @@ var notMutated = regexp.MustCompile(`^(lab|sim|internal/dev)/|/(deprecated|invar
 func (o *options) selectMutations() ([]mutant.Mutation, error) {
 	var kinds []mutant.Kind
 	for _, name := range strings.Fields(strings.ReplaceAll(o.kinds, ",", " ")) {
-		if kind := mutant.Kind(name); kind != mutant.Fsync && kind != mutant.Permission {
-			return nil, fmt.Errorf("-select is %q, but must be fsync, permission, or both", name)
+		known := []mutant.Kind{mutant.Fsync, mutant.FsyncError, mutant.Permission}
+		if !slices.Contains(known, mutant.Kind(name)) {
+			return nil, fmt.Errorf("-select has %q, which is none of %q", name, known)
 		}
 		kinds = append(kinds, mutant.Kind(name))
 	}

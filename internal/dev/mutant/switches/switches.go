@@ -74,7 +74,7 @@ func Pass[F any](active bool, f F) F {
 		return f
 	}
 	return makeFunc[F](func(arguments []reflect.Value) []reflect.Value {
-		results := reflect.ValueOf(f).Call(arguments)
+		results := call(f, arguments)
 		verdict := &results[len(results)-1]
 		if verdict.Kind() == reflect.Bool {
 			*verdict = reflect.ValueOf(true)
@@ -83,6 +83,27 @@ func Pass[F any](active bool, f F) F {
 		}
 		return results
 	})
+}
+
+// IgnoreError returns the function f, whose error is nil if the mutation is active. It calls
+// isActive only after a failure, so only tests that make f fail reach the mutation.
+func IgnoreError[F any](isActive func() bool, f F) F {
+	return makeFunc[F](func(arguments []reflect.Value) []reflect.Value {
+		results := call(f, arguments)
+		if err := &results[len(results)-1]; !err.IsNil() && isActive() {
+			*err = reflect.Zero(err.Type())
+		}
+		return results
+	})
+}
+
+// call passes on the arguments that the body of a makeFunc has got.
+func call(f any, arguments []reflect.Value) []reflect.Value {
+	function := reflect.ValueOf(f)
+	if function.Type().IsVariadic() {
+		return function.CallSlice(arguments)
+	}
+	return function.Call(arguments)
 }
 
 func makeFunc[F any](body func([]reflect.Value) []reflect.Value) F {
