@@ -79,7 +79,9 @@ func TestRecordsThatRetireEtcdsDirectory(t *testing.T) {
 
 func TestKeysThatRetireEtcdsDirectory(t *testing.T) {
 	for name, write := range map[string]mvcc.Message{
-		"key": aPut, "lease": &pb.LeaseGrantRequest{ID: 9, TTL: 60}, "role": &pb.AuthRoleAddRequest{Name: "r"},
+		"key":   aPut,
+		"lease": &pb.LeaseGrantRequest{ID: 9, TTL: 60},
+		"role":  &pb.AuthRoleAddRequest{Name: "r"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)

@@ -102,7 +102,8 @@ func TestEachFailedFsyncIsReported(t *testing.T) {
 				if op != vfs.OpSync && op != vfs.OpSyncDir {
 					return nil
 				}
-				if left--; left == 0 {
+				left--
+				if left == 0 {
 					return &vfs.Fault{Err: syscall.EIO}
 				}
 				return nil
