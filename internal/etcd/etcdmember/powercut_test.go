@@ -205,16 +205,14 @@ func TestEachFailedFsyncOfAReplayIsReported(t *testing.T) {
 	s := newSite(t)
 	s.importUnfenced()
 	s.writeEtcd("old", "a")
-	keys := Dir(s.dir) + "/version-2/etcd"
-	powercut.FailSyncs(t, keys, func() error {
+	powercut.FailSyncs(t, Dir(s.dir)+"/version-2", func() error {
+		v := Verifier{DataDir: s.dir, Import: s.findImport()}
+		return errors.Join(v.Step(), v.Close())
+	}, ".") // a probe of the file system
+	powercut.FailSyncs(t, Dir(s.dir)+"/version-2/etcd", func() error {
 		if err := s.follow(); err.Error() != context.Canceled.Error() {
 			return err
 		}
 		return nil
 	})
-	s.writeEtcd("old", "a b")
-	powercut.FailSyncs(t, Dir(s.dir)+"/version-2", func() error {
-		v := Verifier{DataDir: s.dir, Import: s.findImport()}
-		return errors.Join(v.Step(), v.Close())
-	}, ".") // a probe of the file system
 }
