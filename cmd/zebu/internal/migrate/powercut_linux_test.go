@@ -88,3 +88,16 @@ func TestEachFailedFsyncIsReported(t *testing.T) {
 		require.NotContains(t, m.migrate(m.Context(), o), "error: ")
 	}
 }
+
+func TestEachFailedFsyncOfTwoUnitsIsReported(t *testing.T) {
+	m := newSimulated(t)
+	m.migrateWithTwoUnits()
+	powercut.FailSyncs(t, m.root, func() error {
+		m.reboot()
+		m.syncs = true
+		if out := m.migrate(m.Context(), undo); strings.Contains(out, "error: ") {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
