@@ -97,6 +97,23 @@ func withoutTrailers(t *testing.T, log []byte) []byte {
 	return log
 }
 
+func TestZooKeeperMayLogTransactionsTwice(t *testing.T) {
+	log := writeLog(t, [][]byte{{1}, {2}, {3}, {4}})[0].after
+	size := frameSize + len(setData(1, []byte{1})) + eorSize
+	with := func(header []byte, records ...int) []byte {
+		b := bytes.Clone(header[:fileHeaderSize])
+		for _, n := range records {
+			b = append(b, log[fileHeaderSize+(n-1)*size:][:size]...)
+		}
+		return b
+	}
+	last, err := lastRead(t, with(withoutTrailers(t, log), 1, 1, 2, 3, 2, 3, 4, 4))
+	require.NoError(t, err)
+	assert.EqualValues(t, 4, last)
+	_, err = lastRead(t, with(log, 1, 2, 2, 3))
+	assert.ErrorContains(t, err, "0x2 is not 0x3", "in a log of zebu")
+}
+
 var (
 	text     = bytes.Repeat([]byte("zebu "), 260)
 	zeroData = make([]byte, 1300)

@@ -65,7 +65,8 @@ type LogReader struct {
 	name      string
 	size      int64
 	maxRecord int
-	trailers  bool // the log was written with trailers
+	trailers  bool       // the log was written with trailers
+	first     proto.Zxid // the zxid in its name, or else 1
 
 	buf  []byte // buf[at:] has been read from the file and not been returned yet
 	at   int
@@ -88,7 +89,7 @@ func OpenLog(fsys vfs.FS, name string, maxRecord int) (*LogReader, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	r := &LogReader{f: f, name: name, size: size, maxRecord: maxRecord}
+	r := &LogReader{f: f, name: name, size: size, maxRecord: maxRecord, first: 1}
 	if err := r.readHeader(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -124,13 +125,28 @@ func (r *LogReader) readHeader() error {
 	r.trailers = h.DBID == trailersID
 	// If the first record is damaged, its expected zxid is derived from the name of the file.
 	if df, ok := parseName(r.name, logPrefix); ok {
-		r.last = df.zxid - 1
+		r.first, r.last = df.zxid, df.zxid-1
 	}
 	return nil
 }
 
 // Next returns the next record, io.EOF after the last one, or a [CorruptError].
+//
+// It skips the transactions that a log without trailers has twice. A ZooKeeper 3.8.0 follower
+// appends them again if its synchronisation fails and is repeated.
 func (r *LogReader) Next() (Record, error) {
+	for {
+		last := r.last
+		rec, err := r.next()
+		z := rec.Header.Zxid
+		if err != nil || r.trailers || z > last || z < r.first || z.Epoch() != last.Epoch() {
+			return rec, err
+		}
+		r.last = last
+	}
+}
+
+func (r *LogReader) next() (Record, error) {
 	if r.err != nil {
 		return Record{}, r.err
 	}
