@@ -3,6 +3,8 @@ package lab
 import (
 	"math"
 	"slices"
+
+	"zebu/proto"
 )
 
 // Times before the scenario begins.
@@ -24,7 +26,10 @@ func (w *world) start() {
 		for _, s := range w.servers[first-w.quorum() : first] {
 			s.start()
 		}
-		w.await(func() bool { return w.leaderID() != 0 })
+		w.await(func() bool {
+			n, isZebu := w.servers[first-1].node.(*zebuNode) // it serves only when all have started
+			return w.leaderID() != 0 || (isZebu && n.m.State() == proto.Leading)
+		})
 	}
 	for _, id := range w.initialVoters {
 		s := w.servers[id-1]

@@ -41,6 +41,8 @@ type cluster struct {
 	meshCut, linkCut map[route]bool
 	// filter may change a packet on a link. If it returns false, the packet gets lost.
 	filter func(from, to proto.ServerID, p *proto.QuorumPacket) bool
+	// hidesLineages removes them from notifications, as releases up to 0.9.0 send none.
+	hidesLineages bool
 }
 
 type route struct{ from, to proto.ServerID }
@@ -126,6 +128,9 @@ func servingCluster(t *testing.T, kinds string, adjust ...func(*nodeOptions)) *c
 	e.wantLeader(proto.ServerID(strings.LastIndex(kinds, "v")+1), e.ids()...)
 	return e
 }
+
+// restarted gives a server the epoch files of an unused ensemble. A first start needs all voters.
+func restarted(o *nodeOptions) { o.disk.AcceptedEpoch, o.disk.CurrentEpoch = 1, 1 }
 
 // withoutHeartbeats gives the named servers the timing of ZooKeeper.
 func withoutHeartbeats(ids ...proto.ServerID) func(*nodeOptions) {
@@ -436,6 +441,9 @@ func (o nodeIO) SendNotifications(messages []election.Message) error {
 			h := *m.Heartbeat
 			h.Unreachable = slices.Clone(h.Unreachable)
 			m.Heartbeat = &h
+		}
+		if e.hidesLineages {
+			m.Notification.Recovery.Lineage = ""
 		}
 		n.notifications = append(n.notifications, m)
 		switch to := e.nodes[m.To]; {

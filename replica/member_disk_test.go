@@ -245,7 +245,7 @@ func TestMemberCountsItsOwnSpaceAsLeader(t *testing.T) {
 }
 
 func TestMemberGivesAbsentVotersTimeToBringSpace(t *testing.T) {
-	e := stoppedCluster(t, "vvv")
+	e := stoppedCluster(t, "vvv", restarted)
 	e.add(1).setLow(true)
 	leader := e.add(2)
 	e.await(tickTime, leader.Serving)

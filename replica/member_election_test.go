@@ -199,7 +199,7 @@ func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 	assert.False(t, stoppedCluster(t, "vv").add(1).AsksOracle(), "asks without an oracle")
 	assert.False(t, stoppedCluster(t, "vvv", oracle).add(1).AsksOracle(), "asks as one of three")
 
-	e := stoppedCluster(t, "vv", oracle)
+	e := stoppedCluster(t, "vv", oracle, restarted)
 	n := e.add(1)
 	e.settle()
 	assert.True(t, n.AsksOracle(), "asks as one of two")
@@ -235,7 +235,7 @@ func TestMemberAsksOracleOnlyWhenAloneOfTwo(t *testing.T) {
 }
 
 func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {
-	e := stoppedCluster(t, "vv", func(o *nodeOptions) { o.Oracle = true })
+	e := stoppedCluster(t, "vv", restarted, func(o *nodeOptions) { o.Oracle = true })
 	n := e.add(1)
 	n.do(func() { n.SetOracleAnswer(true) })
 	e.wantAfter("serves alone", 0, 500, n.Serving)
@@ -247,7 +247,7 @@ func TestMemberNeedsNewAnswerOfOracleInEachElection(t *testing.T) {
 }
 
 func TestMemberDoesNotVoteAgainForUnreachableLeader(t *testing.T) {
-	e := stoppedCluster(t, "vvv")
+	e := stoppedCluster(t, "vvv", restarted)
 	cutBetween(e.linkCut, 3, 1, 2)
 	a, b := e.add(1), e.add(2)
 	e.add(3)

@@ -148,7 +148,7 @@ func (e *cluster) wantKeeperWrites(when string, want bool, ids ...proto.ServerID
 }
 
 func TestMemberOffersKeeperWritesOnceAllVotersAreKnownToHaveThem(t *testing.T) {
-	e := stoppedCluster(t, "vvvoo", trioKeeper(5))
+	e := stoppedCluster(t, "vvvoo", restarted, trioKeeper(5))
 	e.add(2)
 	e.add(3)
 	e.add(5)

@@ -23,7 +23,7 @@ func (e *cluster) wantSecretPasswords(want bool) {
 		s := n.connect().Session
 		assert.Equal(e.t, want, session.IsMarked(s), "server %d marks its session", id)
 		assert.Equal(e.t, want, n.r.SessionPassword(s) != session.Password(s), "server %d", id)
-		assert.Equal(e.t, want, n.r.Tree().SessionKeys() != "", "server %d has keys", id)
+		assert.Equal(e.t, want, session.ParseKeys(n.r.Tree().SessionKeys()) != nil, "server %d has keys", id)
 	}
 }
 

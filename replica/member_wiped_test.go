@@ -19,6 +19,7 @@ func growingCluster(t *testing.T, kinds string, old ...proto.ServerID) *cluster 
 	e := stoppedCluster(t, kinds, func(o *nodeOptions) {
 		o.FastFailover, o.Reconfig, o.replica.Znode.Reconfig = false, false, false
 	})
+	e.hidesLineages = true
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		if p.Type == proto.PacketNewLeader {
 			p.Data = []byte(parttest.Config(t, 0, old...).String())
@@ -64,9 +65,11 @@ func TestStaleReportLosesNoWrite(t *testing.T) {
 
 // ZooKeeper and release 0.5.0 may have synchronised the added servers without a record.
 func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
+	const lineage = `[{"voters":[1,2]}]`
 	e := growingCluster(t, "vvvv", 1, 2)
 	e.nodes[4].wantAnswer(e.nodes[4].put(), nil)
-	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Holders: "1 2"}, e.nodes[1].Voting())
+	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Holders: "1 2", Lineage: lineage},
+		e.nodes[1].Voting())
 
 	announceOldLines := e.filter
 	e.filter = func(from, to proto.ServerID, p *proto.QuorumPacket) bool {
@@ -79,7 +82,7 @@ func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
 	}
 	n := e.add(1)
 	e.await(60*tickTime, n.Serving)
-	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4"}, n.Voting())
+	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Lineage: lineage}, n.Voting())
 }
 
 // Release 0.5.0 votes for any intact half, and its ACKEPOCH ends after the epoch.
@@ -104,7 +107,7 @@ func TestLeaderIgnoresTheWipedVoterOfTheLastRelease(t *testing.T) {
 
 func TestUnusedLeaderResignsUnlessAMemberReportsOnlySessions(t *testing.T) {
 	for standing, resigns := range map[string]bool{"intact": false, "": true} { // 0.4.0 has none
-		e := stoppedCluster(t, "vvv")
+		e := stoppedCluster(t, "vvv", restarted)
 		e.add(2)
 		leader := e.add(3)
 		e.pass(2 * tickTime)

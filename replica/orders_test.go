@@ -136,7 +136,7 @@ func TestRefusedOrders(t *testing.T) {
 }
 
 func TestSessionIsEndedWhileAMemberIsDown(t *testing.T) {
-	e := stoppedCluster(t, "vvv")
+	e := stoppedCluster(t, "vvv", restarted)
 	n := e.add(1)
 	e.add(2)
 	e.await(30_000, n.Serving)

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"slices"
 
+	"zebu/internal/idset"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/extension"
@@ -21,6 +22,10 @@ import (
 func (r *Replica) SessionPassword(id proto.SessionID) [session.PasswordLen]byte {
 	return r.state.SessionPassword(id)
 }
+
+// EnsembleID returns the random id of the ensemble or standalone server that has written this
+// state, or "" if it has none yet (docs/protocol/election.md#consent).
+func (r *Replica) EnsembleID() string { return session.EnsembleID(r.Tree().SessionKeys()) }
 
 // checkPassword reports whether a client may resume a session. known is false if this server cannot
 // tell, because it may have missed the creation or the removal of the session's key.
@@ -55,7 +60,8 @@ func (r *Replica) nextSessionID() proto.SessionID {
 
 // planSessionKeys plans the transaction that creates, replaces or removes the keys, if one is due.
 // all says that all other members are known to support keys, and lacking that one is known not to.
-func (r *Replica) planSessionKeys(all, lacking bool) {
+// The transaction also gives the ensemble an id, if mayName is set. That is never removed.
+func (r *Replica) planSessionKeys(all, lacking, mayName bool) {
 	before := r.planning.planner.SessionKeys()
 	keys := session.ParseKeys(before)
 	// A restore or a recovery starts a later epoch. Its data may have been anywhere.
@@ -71,7 +77,11 @@ func (r *Replica) planSessionKeys(all, lacking bool) {
 	case isRestored, all && len(keys) == 0:
 		keys = keys.WithNew(r.opt.KeySeed, r.proposed+1, &r.state.Sessions)
 	}
-	if after := keys.Encode(); after != before {
+	id := session.EnsembleID(before)
+	if id == "" && mayName && !r.opt.DerivedPasswords {
+		id = r.opt.NewEnsembleID
+	}
+	if after := session.WithEnsembleID(id, keys.Encode()); after != before {
 		r.planOwn(0, &requests.Request{Op: znode.OpSessionKeys, Body: []byte(after)})
 	}
 }
@@ -114,12 +124,18 @@ func (s sessionKeys) update() {
 	if s.leader.keysDecidedFor == configs {
 		return
 	}
-	s.leader.keysDecidedFor = configs
-	all, lacking := true, false
+	all, lacking, voters := true, false, s.members.Voters()
+	mayName := session.EnsembleID(s.r.planning.planner.SessionKeys()) == ""
 	for _, m := range slices.Concat(committed.Members, newest.Members) {
 		if has, known := s.leader.supportsKeys[m.ID]; !has && m.ID != s.o.ID {
 			all, lacking = false, lacking || known
+			mayName = mayName && !known && !voters.Has(m.ID)
 		}
 	}
-	s.r.planSessionKeys(all, lacking)
+	// Until a voter is in sync, it may have logged an id that was never committed.
+	if mayName && !idset.IsSubset(voters, s.leader.InSync()) {
+		return
+	}
+	s.leader.keysDecidedFor = configs
+	s.r.planSessionKeys(all, lacking, mayName)
 }

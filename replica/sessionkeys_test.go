@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/session"
 )
 
 const configNode = "/zookeeper/config"
 
-func withKeys(o *Options) { o.KeySeed = "seed" }
+func withKeys(o *Options) { o.KeySeed, o.NewEnsembleID = "seed", "mine" }
 
 // openWithPassword opens a session, and returns the request that resumes it.
 func (f *fixture) openWithPassword() proto.ConnectRequest {
@@ -82,7 +83,8 @@ func TestSessionsSurviveUpgradeRollbackAndUpgrade(t *testing.T) {
 	f = f.restart(func(o *Options) { o.KeySeed, o.DerivedPasswords = "seed", true })
 	assert.True(t, f.resumes(&active))
 	assert.Equal(t, *guess(active), active, "the password for the rollback")
-	assert.Empty(t, f.r.Tree().SessionKeys())
+	assert.Empty(t, session.ParseKeys(f.r.Tree().SessionKeys()))
+	assert.NotEmpty(t, f.r.EnsembleID())
 	during := f.openWithPassword()
 	assert.False(t, session.IsMarked(during.SessionID))
 
@@ -114,12 +116,12 @@ func TestRestoredServerAddsAKey(t *testing.T) {
 
 func TestLeaderOfARecoveredHistoryAddsAKeyWithoutWaitingForAllMembers(t *testing.T) {
 	f := leaderFixture(t, withKeys)
-	f.r.planSessionKeys(true, false)
+	f.r.planSessionKeys(true, false, false)
 	f.commit()
 	f.r.Tree().SetOrigin(proto.MakeZxid(5, 1))
 	f.r.proposed = proto.MakeZxid(6, 0)
 	for range 2 {
-		f.r.planSessionKeys(false, false)
+		f.r.planSessionKeys(false, false, false)
 		f.commit()
 		assert.Len(t, f.r.state.SessionKeys(), 2)
 	}
@@ -151,4 +153,12 @@ func TestClientsCannotReadOrChangeTheKeys(t *testing.T) {
 		assert.Equal(t, planted[:1], getACL(c).ACL)
 		assert.Equal(t, keys, f.r.Tree().SessionKeys())
 	}
+}
+
+func TestStandaloneServerGetsAnIDWithItsFirstEtcdWrite(t *testing.T) {
+	f := etcdFixture(t, mvcc.Options{})
+	f.r.opt.NewEnsembleID = "mine"
+	f.put()
+	f.commit()
+	assert.Equal(t, "mine", f.r.EnsembleID())
 }

@@ -273,6 +273,7 @@ func TestBackupChecksAgainBeforeItSendsData(t *testing.T) {
 func TestBackupContinuesOnlyItsOwnHistory(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		members := newRestorables(t, "")[:2]
+		afterFirstStart(t, members[0].cfg, members[1].cfg)
 		restartAll(members...)
 		createOn(members, "saved", 1)
 		saved := members[0].backUp(t)
@@ -316,6 +317,7 @@ func TestBackupContinuesOnlyItsOwnHistory(t *testing.T) {
 func TestBackupPositionDescribesTheMember(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		members := newRestorables(t, "")[:2]
+		afterFirstStart(t, members[0].cfg, members[1].cfg)
 		restartAll(members...)
 		createOn(members, "n", 1)
 		restartAll(members...)

@@ -38,7 +38,7 @@ func TestMemberSaysWhyItCannotJoin(t *testing.T) {
 				}
 			})
 		}
-		leader, others := startHangingMembers(t, configs[1:])
+		leader, others := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
 		s := startHanging(t, configs[0])
 		awaitRoles(t, append(others, leader, s))
 		repair := narrow.Close(t)
@@ -97,7 +97,7 @@ func TestMemberNamesBlockedElectionPort(t *testing.T) {
 		}
 		blocked, _ := block(1, 3), block(3, 1)
 		repair := firewall.Close(t)
-		leader, _ := startHangingMembers(t, configs[1:])
+		leader, _ := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
 		s := startHanging(t, configs[0])
 		time.Sleep(500 * time.Millisecond)
 		assert.Empty(t, s.problemText(), "within the time of an ordinary election")

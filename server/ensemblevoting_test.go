@@ -42,6 +42,7 @@ func TestQuorumLossIsLoggedOnlyIfPeersReportIt(t *testing.T) {
 		memnet.Run(t, name, func(t *testing.T) {
 			all := newRestorables(t, tt.settings)
 			joiner, others := all[0], all[1:]
+			afterFirstStart(t, others[0].cfg, others[1].cfg)
 			restartAll(others...)
 			restartAll(joiner)
 			createOn(all, "a", 1)

@@ -288,7 +288,7 @@ func TestPartitionedFollowerStopsFeedingLockHolder(t *testing.T) {
 			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
 			*port = startRelay(t, *port, func([]byte) { cut.Pass() })
 		}
-		leader, others := startHangingMembers(t, configs[1:])
+		leader, others := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
 		follower := &guarded{t: t, hangingServer: startHanging(t, configs[0])}
 		awaitRoles(t, append(others, leader, follower.hangingServer))
 		follower.admin = follower.connect(zktest.LongSession)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
+	"zebu/internal/data/datadir"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/must"
 	"zebu/internal/dev/wait"
@@ -29,6 +31,7 @@ import (
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/zktest"
 	"zebu/status"
+	"zebu/storage"
 )
 
 // hangingServer is a server whose disk can hang.
@@ -63,6 +66,16 @@ func startHanging(t *testing.T, cfg *conf.Config, options ...zap.Option) *hangin
 // hangingConfigs returns the configurations of an ensemble.
 func hangingConfigs(t *testing.T, n int, lines ...string) []*conf.Config {
 	return editedConfigs(t, n, func(text string) string { return text + strings.Join(lines, "\n") })
+}
+
+// afterFirstStart gives members the files of an unused ensemble, so that they need no other voter.
+func afterFirstStart(t *testing.T, configs ...*conf.Config) []*conf.Config {
+	for _, cfg := range configs {
+		store := must.Get(storage.Open(datadir.StorageOptions(cfg, zap.NewNop())))(t)
+		require.NoError(t, errors.Join(store.SetVoters(""), store.SetAcceptedEpoch(1),
+			store.SetCurrentEpoch(1), store.Close()))
+	}
+	return configs
 }
 
 // editedConfigs is hangingConfigs with any change to the text of zoo.cfg.
@@ -307,6 +320,7 @@ func TestHungKeySpaceIsUnhealthy(t *testing.T) {
 func TestHungEpochWriteIsUnhealthy(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		configs := hangingConfigs(t, 3)
+		afterFirstStart(t, configs[1:]...)
 		s := startHanging(t, configs[2])
 		release := s.syncs.Close(t)
 		startHanging(t, configs[1])

@@ -66,6 +66,7 @@ func TestNewLearnerWaitsForTheLeadersRecord(t *testing.T) {
 		for _, c := range configs[:3] {
 			c.Quorum.Config = quorum.Config{Members: c.Quorum.Config.Members[:3]}
 		}
+		afterFirstStart(t, configs[:3]...)
 		leader := startHanging(t, configs[2])
 		awaitServing(t, startHanging(t, configs[1]).Server)
 		awaitServing(t, startHanging(t, configs[0]).Server)

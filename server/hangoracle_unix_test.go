@@ -23,7 +23,7 @@ func TestHangingOracle(t *testing.T) {
 		require.NoError(t, errors.Join(err, os.Rename(oracle+".new", oracle)))
 	}
 	grant()
-	s := startHanging(t, hangingConfigs(t, 2, shortTicks, "oraclePath="+oracle)[0]).Server
+	s := startHanging(t, afterFirstStart(t, hangingConfigs(t, 2, shortTicks, "oraclePath="+oracle)[0])[0]).Server
 	awaitServing(t, s)
 
 	err := syscall.Mkfifo(oracle+".new", 0o600)

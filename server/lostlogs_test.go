@@ -31,6 +31,7 @@ func killedWithoutLogs(t *testing.T, running *conf.Config) *conf.Config {
 	t.Helper()
 	cfg := zktest.Config(t)
 	cfg.DataLogDir = t.TempDir()
+	require.NoError(t, os.Mkdir(datadir.VersionDir(cfg.DataLogDir), 0o700))
 	files := os.DirFS(datadir.VersionDir(running.DataDir))
 	require.NoError(t, os.CopyFS(datadir.VersionDir(cfg.DataDir), files))
 	return cfg

@@ -59,6 +59,7 @@ func TestMemberAcknowledgesNothingThatItCannotStore(t *testing.T) {
 			memnet.Run(t, file+" of the "+role, func(t *testing.T) {
 				all := newRestorables(t, fmt.Sprint("forceSnapshotSync=", file == "snapshot."))
 				broken, healthy := all[tt.index], all[1-tt.index]
+				afterFirstStart(t, broken.cfg, healthy.cfg)
 				awaitFailure := broken.startBroken(vfs.OpWrite, file)
 				healthy.start()
 				wait.Until(t, "the shutdown", func() bool {
@@ -143,7 +144,7 @@ func TestMemberRejectsACorruptSnapshotOfItsLeader(t *testing.T) {
 					}
 				})
 			}
-			leader, _ := startHangingMembers(t, configs[1:])
+			leader, _ := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
 			s := startHanging(t, configs[0])
 			awaitServing(t, s.Server)
 			leader.mustPut(t, "key", "old") // the first one needs all members

@@ -13,6 +13,7 @@ type memberIO struct{ e *ensemble }
 func (m memberIO) Deliver() error { return m.e.deliver() }
 
 func (m memberIO) Write(writes []zab.Write) error {
+	m.e.voting.saveLineage(m.e)
 	m.e.write(writes)
 	return nil
 }

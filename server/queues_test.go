@@ -232,6 +232,7 @@ func TestFullBacklogStopsAFollower(t *testing.T) {
 	t.Parallel()
 	configs := patientConfigs(t)
 	configs[0].Audit = true
+	afterFirstStart(t, configs[1:]...)
 	others := []*hangingServer{startHanging(t, configs[1]), startHanging(t, configs[2])}
 	leader := awaitLeaderAmong(t, others...)
 	g := newGated(t, configs[0])
@@ -277,6 +278,7 @@ func TestEtcdWritesWaitForFewBatches(t *testing.T) {
 func TestQueuesOfALearnerThatWritesItsHistory(t *testing.T) {
 	t.Parallel()
 	configs := patientConfigs(t)
+	afterFirstStart(t, configs[1:]...)
 	leader, other := newGated(t, configs[2]), newGated(t, configs[1])
 	runServer(t, leader.Server)
 	runServer(t, other.Server)

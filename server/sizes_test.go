@@ -54,6 +54,7 @@ func TestFollowerCatchesUpAcrossLogFiles(t *testing.T) {
 			for _, cfg := range configs {
 				cfg.Etcd, cfg.Log.SizeLimit, cfg.Quorum.SnapshotSizeFactor = conf.Etcd{}, 1<<10, 1e6
 			}
+			afterFirstStart(t, configs[1:]...)
 			leader := awaitLeaderAmong(t, startHanging(t, configs[1]), startHanging(t, configs[2]))
 			c := newClient(t, leader.Server)
 			for round := range 3 {

@@ -64,6 +64,26 @@ func (keys Keys) Encode() string {
 	return strings.Join(fields, " ")
 }
 
+// ensemblePrefix begins a field of the encoded keys that is no key, but the ensemble's id.
+const ensemblePrefix = "id="
+
+// EnsembleID returns the id that [WithEnsembleID] has added to encoded keys, or "".
+func EnsembleID(text string) string {
+	first, _, _ := strings.Cut(text, " ")
+	if id, ok := strings.CutPrefix(first, ensemblePrefix); ok {
+		return id
+	}
+	return ""
+}
+
+// WithEnsembleID adds an ensemble's id to encoded keys, unless it is "".
+func WithEnsembleID(id, keys string) string {
+	if id == "" {
+		return keys
+	}
+	return strings.TrimSpace(ensemblePrefix + id + " " + keys)
+}
+
 // Of returns the key of a session's password.
 func (keys Keys) Of(id proto.SessionID) (_ Key, ok bool) {
 	for _, k := range keys {

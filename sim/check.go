@@ -304,6 +304,12 @@ func (c *checker) checkNewLeader(h *Host, e proto.Epoch) {
 	c.count("epochs")
 	// Its voters may have logged the last change without learning of its commit.
 	elected := canLead(h.electedIn, h.id)
+	// Edited lines can give it a weight for its voters, but not for itself.
+	if !c.w.o.mayReconfigure() && h.electedIn.Voters().Has(h.id) {
+		elected = slices.ContainsFunc(c.w.hosts, func(o *Host) bool {
+			return o.electedIn != nil && canLead(o.electedIn, h.id)
+		})
+	}
 	// A leader that has received a proposed configuration starts with it.
 	// Static lines have no version: the leader's are in force.
 	if config := h.m.Config(); config.Version > c.config.Version || !c.w.o.mayReconfigure() {

@@ -260,6 +260,7 @@ func (h *Host) replicaOptions() replica.Options {
 	return replica.Options{
 		ServerID:          h.id,
 		KeySeed:           h.keySeed(),
+		NewEnsembleID:     strings.ReplaceAll(h.keySeed(), " ", "-"),
 		DerivedPasswords:  h.derivesPasswords(),
 		Tick:              h.w.o.Tick,
 		MinSessionTimeout: minSessionTimeout,

@@ -42,30 +42,13 @@ func firstTransactionIsNeverCommitted(t testing.TB) {
 	}
 }
 
-// Only one server begins the next epoch. The third has never entered one, and abstains with etcd's
-// flags, because it may be a wiped leader that has committed. The operator must be told what to do.
-func firstTransactionMeetsALaterEpoch(t testing.TB) {
-	needsNewEnsemble(t)
-	for _, etcdFlags := range []bool{false, true} {
-		s := newUnusedScript(t, etcdFlags)
-		late := s.host(1)
-		late.Crash(false)
-		s.crashLeaderInFirstWrite()
-		s.onceBefore(late, proto.PacketNewLeader, func() { late.Crash(false) })
-		late.start()
-		s.await("the next epoch", func() bool { return !late.up })
-		s.restartUnused()
-		require.Equal(t, etcdFlags, s.check.counts["first writes recovered"] == 1)
-	}
-}
-
 // A follower logs the first transaction while it joins. That shows no commit, so the others must
 // still vote after an epoch without it.
 func joinerLogsTheFirstTransaction(t testing.TB) {
 	needsNewEnsemble(t)
 	s := newUnusedScript(t, false, func(o *Options) { o.Voters, o.minSilence = 5, 900 })
 	joiner := s.host(1)
-	joiner.Crash(false)
+	s.crashBeforeFirstEpoch(joiner)
 	s.await("service", s.allRunningServe)
 	first := s.currentLeader()
 	rest := slices.DeleteFunc(s.others(first), func(h *Host) bool { return h == joiner })
@@ -110,6 +93,13 @@ func newUnusedScript(t testing.TB, etcdFlags bool, changes ...func(*Options)) *s
 		return !slices.ContainsFunc(s.hosts, func(h *Host) bool { return !h.up })
 	})
 	return s
+}
+
+// crashBeforeFirstEpoch crashes a server that has answered the first leader, before it enters the
+// epoch.
+func (s *script) crashBeforeFirstEpoch(h *Host) {
+	s.onceBefore(h, proto.PacketNewLeader, func() { h.Crash(false) })
+	s.await("the first leader", func() bool { return !h.up })
 }
 
 // crashLeaderInFirstWrite lets only the leader log the first transaction, and returns that server.
@@ -160,6 +150,5 @@ func init() {
 	scenarios = append(scenarios,
 		scenario{"an emptied server is no supporter", emptiedServerIsNoSupporter, nil},
 		scenario{"the first transaction is never committed", firstTransactionIsNeverCommitted, nil},
-		scenario{"a first write and a later epoch", firstTransactionMeetsALaterEpoch, nil},
 		scenario{"the first transaction reaches a joiner", joinerLogsTheFirstTransaction, nil})
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/level"
+	"zebu/internal/files"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -47,18 +49,29 @@ func TestEditedServerLines(t *testing.T) {
 }
 
 // site is a script with an operator who edits the server lines. Servers are named by their ids.
-type site struct{ *script }
+type site struct {
+	*script
+	// isLegacy makes stopped servers lose their lineage, as if ZooKeeper or release 0.9.0 had
+	// written their data. Only the rules for the votes of empty servers then protect it.
+	isLegacy bool
+}
 
 // newSite starts the first voters of an ensemble with their own lines. The others stay off.
 func newSite(t testing.TB, seed uint64, servers int, first ...proto.ServerID) site {
 	needsNewEnsemble(t)
-	s := site{newStoppedScript(t, seed, func(o *Options) { o.Voters = servers })}
+	s := site{script: newStoppedScript(t, seed, func(o *Options) { o.Voters = servers })}
 	for _, h := range s.hosts {
 		h.keptOff = true
 	}
 	s.Start()
 	s.run(first, first...)
 	s.commit()
+	return s
+}
+
+func newLegacySite(t testing.TB, seed uint64, servers int, first ...proto.ServerID) site {
+	s := newSite(t, seed, servers, first...)
+	s.isLegacy = true
 	return s
 }
 
@@ -71,6 +84,11 @@ func (s site) run(voters []proto.ServerID, ids ...proto.ServerID) {
 	s.off(ids...)
 	for _, id := range ids {
 		h := s.host(id)
+		for _, name := range h.files(files.Ensemble) {
+			if s.isLegacy {
+				require.NoError(s.t, errors.Join(h.disk.Remove(name), h.disk.SyncDir(dataDir)))
+			}
+		}
 		h.config, h.keptOff = s.config, false
 		h.start()
 	}
@@ -101,7 +119,7 @@ func list(all ...proto.ServerID) []proto.ServerID { return all }
 func wipedServerBesideAStaleHalf(t testing.TB) {
 	for _, autoCreate := range []bool{true, false} {
 		four := list(1, 2, 3, 4)
-		s := newSite(t, 1, 4, four...)
+		s := newLegacySite(t, 1, 4, four...)
 		s.off(four...)
 		s.run(list(1, 2), 1, 2)
 		s.commit()
@@ -126,7 +144,7 @@ func formerLearnersContinueAlone(t testing.TB) {
 
 func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 	five := list(1, 2, 3, 4, 5)
-	s := newSite(t, 1, 5, 1, 2, 3)
+	s := newLegacySite(t, 1, 5, 1, 2, 3)
 	s.run(five, 4, 5)
 	require.True(t, s.host(4).m.Serving() && s.host(5).m.Serving(), "the new servers follow")
 	s.off(five...)
@@ -151,7 +169,7 @@ func wipeFormerLearner(t testing.TB, meanwhile func(site)) {
 func oldVotersAreRebuilt(t testing.TB) {
 	for _, rebuilt := range [][]proto.ServerID{list(3), list(1, 2, 3)} {
 		old, six := list(1, 2, 3), list(1, 2, 3, 4, 5, 6)
-		s := newSite(t, 1, 6, old...)
+		s := newLegacySite(t, 1, 6, old...)
 		s.run(list(1, 2, 3, 4, 5), 4, 5)
 		require.True(t, s.host(4).m.Serving(), "the new servers follow")
 		s.off(4, 5)
@@ -172,7 +190,7 @@ func oldVotersAreRebuilt(t testing.TB) {
 func growthIsInterrupted(t testing.TB) {
 	for _, isRolling := range []bool{true, false} {
 		old, added, six := list(1, 2, 3), list(4, 5, 6), list(1, 2, 3, 4, 5, 6)
-		s := newSite(t, 1, 6, old...)
+		s := newLegacySite(t, 1, 6, old...)
 		if isRolling {
 			s.run(six, 1)
 			s.run(six, 2)
@@ -199,7 +217,7 @@ func growthIsInterrupted(t testing.TB) {
 func newServerIsWipedDuringGrowth(t testing.TB) {
 	for _, restartsFollowers := range []bool{true, false} {
 		five := list(1, 2, 3, 4, 5)
-		s := newSite(t, 1, 5, 1, 2, 3)
+		s := newLegacySite(t, 1, 5, 1, 2, 3)
 		require.Equal(t, s.host(3), s.currentLeader())
 		if restartsFollowers {
 			s.run(five, 1)
@@ -242,7 +260,7 @@ func ensembleDoubles(t testing.TB) {
 func swapBesideAWipe(t testing.TB) {
 	for _, servesWithNewLines := range []bool{false, true} {
 		old, swapped := list(1, 2, 3), list(1, 2, 4)
-		s := newSite(t, 1, 4, old...)
+		s := newLegacySite(t, 1, 4, old...)
 		s.off(2, 3)
 		s.run(old, 3)
 		s.commit()
@@ -271,7 +289,7 @@ func swapBesideAWipe(t testing.TB) {
 // disk. The old voters have served without them, but that is no proof that they are new.
 func addedServersContinueAlone(t testing.TB) {
 	six := list(1, 2, 3, 4, 5, 6)
-	s := newSite(t, 1, 6, 1, 2, 3)
+	s := newLegacySite(t, 1, 6, 1, 2, 3)
 	s.run(list(1, 2, 3, 4, 5), 4, 5)
 	s.off(4, 5)
 	s.run(six, 1)

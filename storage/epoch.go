@@ -24,7 +24,12 @@ const (
 func (s *Store) AcceptedEpoch() (proto.Epoch, error) { return s.readEpoch(acceptedEpochName) }
 
 // SetAcceptedEpoch writes the file acceptedEpoch. If it returns nil, the file is durable.
-func (s *Store) SetAcceptedEpoch(e proto.Epoch) error { return s.writeEpoch(acceptedEpochName, e) }
+func (s *Store) SetAcceptedEpoch(e proto.Epoch) error {
+	if err := s.renewLineage(e); err != nil {
+		return fmt.Errorf("rename the file %sEPOCH: %w", files.Ensemble, err)
+	}
+	return s.writeEpoch(acceptedEpochName, e)
+}
 
 // CurrentEpoch returns the epoch of the last leader with whose history this server was synchronised
 // (docs/protocol/zab.md#durability). The error is fs.ErrNotExist if it has never been written.

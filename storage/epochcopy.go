@@ -41,6 +41,9 @@ type epochPair struct {
 
 func (p *epochPair) isMissing() bool { return errors.Is(p.err, fs.ErrNotExist) }
 
+// isRenewed reports whether a program that writes no copies has stored a later epoch.
+func (p *epochPair) isRenewed() bool { return p.err == nil && p.hasCopy && p.epoch > p.copied }
+
 func (p *epochPair) agrees() bool {
 	if p.err != nil {
 		return p.isMissing() && len(p.copies) == 0
@@ -62,6 +65,9 @@ func (s *Store) checkEpochs() error {
 	s.epochs.done = true
 	return nil
 }
+
+// IsContinued reports whether ZooKeeper has entered an epoch in this directory since zebu last ran.
+func (s *Store) IsContinued() bool { return s.checkEpochs() == nil && s.epochs.renewed }
 
 func (s *Store) compareEpochs() error {
 	accepted, err := s.readEpochPair(acceptedEpochName)
@@ -85,7 +91,7 @@ func (s *Store) compareEpochs() error {
 		}
 		accepted.epoch = accepted.copied
 	}
-	s.epochs.renewed = current.err == nil && current.hasCopy && current.epoch > current.copied
+	s.epochs.renewed = current.isRenewed()
 	if s.epochs.renewed {
 		// The mark is out of date too. Nothing would show that once the copies agree.
 		// A killed process may have removed its files without a sync.

@@ -40,6 +40,7 @@
 //
 //	backlog.go, congestion.go  a learner that is behind catches up from the log on disk
 //	deadline.go                timeouts that measure the time without progress
+//	consent.go                 a leader also needs those who last wrote its history
 //	confirm.go                 a quorum confirms that the leader still leads (Raft's ReadIndex)
 //	earlycommit.go             a follower commits before it gets the leader's COMMIT
 //	transfer.go, handover.go   leadership transfer, to a given successor or to a chosen one

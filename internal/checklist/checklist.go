@@ -81,7 +81,7 @@ var rows = []Row{
 	{
 		Key:     "db.autocreate",
 		Problem: "db.autocreate is not false",
-		Remedy: "Two servers that lose their disks can form an empty ensemble. Set " +
+		Remedy: "Servers that all lose their disks form an empty ensemble. Set " +
 			"db.autocreate=false once the ensemble runs.",
 		fails: func(c *conf.Config) bool {
 			return c.Distributed() && c.Log.AutoCreateDB && !c.Etcd.Member

@@ -97,7 +97,6 @@ func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 	}
 	first, firstDaemon, _ := start(0)
 	start(1)
-	wait.Until(t, "two members that are ready", func() bool { return ready.Load() == 2 })
 	last, _, ended := start(2)
 	wait.Until(t, "the URLs of the last member", func() bool {
 		return first.data.KnowsAll(firstDaemon.Server().Members()) && ready.Load() == 3

@@ -30,6 +30,8 @@ func (s Step) RepairsFirst() bool { return s.Action == Alone && s.On.isCorrupt()
 
 func (r Report) isCorrupt() bool { return r.Standing == Damaged || r.Standing == BadKeys }
 
+func (r Report) waits() bool { return r.MissingConsent != "" }
+
 func serves(r Report) bool { return r.Serves }
 
 // Next returns what the operator can do. A single step discards nothing that a reporting member
@@ -39,8 +41,9 @@ func Next(reports []Report) (steps []Step) {
 	if slices.ContainsFunc(reports, serves) {
 		return besideService(reports)
 	}
+	waits := slices.ContainsFunc(reports, Report.waits)
 	for _, s := range reports {
-		if s.expectsLeader(reports) {
+		if !waits && s.expectsLeader(reports) {
 			return []Step{{Action: Wait, On: s, Keeps: s}}
 		}
 	}
@@ -51,7 +54,8 @@ func Next(reports []Report) (steps []Step) {
 		return steps
 	}
 	for _, s := range reports { // no member has data
-		mayBegin := s.Standing == Damaged || s.allAreEmpty(reports)
+		mayBegin := s.Standing == Damaged || s.allAreEmpty(reports) ||
+			(s.waits() && s.quorumIsNew(reports))
 		if mayBegin && s.action(reports) == AcceptLoss {
 			return []Step{{Action: AcceptLoss, On: s, Keeps: s}}
 		}
@@ -109,7 +113,10 @@ func (r Report) winsTie(o Report, reports []Report) bool {
 	if r.isCorrupt() != o.isCorrupt() {
 		return o.isCorrupt()
 	}
-	return r.action(reports) < o.action(reports)
+	if a, b := r.action(reports), o.action(reports); a != b {
+		return a < b
+	}
+	return r.waits() // its log names the same command
 }
 
 // action returns the smallest action after which r's data is in service.
@@ -153,6 +160,13 @@ func (r Report) hasAccepted(reports []Report) bool {
 	})
 }
 
+// quorumIsNew reports whether r and members that have never heard of a history are a quorum, and no
+// member has data.
+func (r Report) quorumIsNew(reports []Report) bool {
+	isNew := func(o Report) bool { return o.ID == r.ID || o.Standing == New }
+	return noneHasData(reports) && r.hasQuorum(reports, isNew)
+}
+
 // allAreEmpty reports whether all of r's voters respond, and no member has data.
 func (r Report) allAreEmpty(reports []Report) bool {
 	if r.Quorum == nil {
@@ -160,10 +174,14 @@ func (r Report) allAreEmpty(reports []Report) bool {
 	}
 	missing := r.Quorum.Voters().Clone()
 	for _, o := range reports {
-		if o.hasData() || o.Standing == Unknown || o.Standing == Recovered {
-			return false
-		}
 		missing.Remove(o.ID)
 	}
-	return len(reports) > 1 && missing.Len() == 0
+	return noneHasData(reports) && missing.Len() == 0
+}
+
+// noneHasData reports whether several members respond, and none has any data.
+func noneHasData(reports []Report) bool {
+	return len(reports) > 1 && !slices.ContainsFunc(reports, func(o Report) bool {
+		return o.hasData() || o.Standing == Unknown || o.Standing == Recovered
+	})
 }

@@ -92,8 +92,7 @@ func TestBacklog(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			e := peertest.NewEnsemble(t, "zebu", "zebu", kind)
-			e.Launch(1, 2)
-			e.AwaitServing(1, 2)
+			e.Start(1, 2)
 			leader := e.Member(e.Leader())
 			c, value := peertest.Connect(t, 30*time.Second, leader.Addr()), strings.Repeat("v", 50_000)
 			for i := range 5 {
@@ -129,8 +128,7 @@ func TestPurgedBacklog(t *testing.T) {
 			e := peertest.NewEnsemble(t, "zebu", "zebu", kind)
 			// Snapshots have a low priority, so on a busy machine the gate stays shut for long.
 			e.Lines = append(e.Lines, "snapCount=10", "initLimit=300")
-			e.Launch(1, 2)
-			e.AwaitServing(1, 2)
+			e.Start(1, 2)
 			leader := e.Member(e.Leader())
 			c, value := peertest.Connect(t, 30*time.Second, leader.Addr()), strings.Repeat("v", 50_000)
 			for i := range 5 {

@@ -31,8 +31,7 @@ func joinWithoutSpace(t *testing.T, leader string, period time.Duration) {
 	}
 	e := peertest.NewEnsemble(t, "zebu", leader, "zebu")
 	e.Properties = append(e.Properties, "zookeeper.preAllocSize=1024")
-	e.Launch(1, 2)
-	e.AwaitServing(1, 2)
+	e.Start(1, 2)
 	c := peertest.Connect(t, 30*time.Second, e.Member(2).Addr())
 	for i := range 40 {
 		c.MustCreate(fmt.Sprintf("/large%d", i), strings.Repeat("x", 1_000_000), 0)

@@ -13,7 +13,6 @@ import (
 	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
-	"zebu/storage"
 )
 
 func keysOf(cfg *conf.Config) *persist.Keys {
@@ -43,7 +42,7 @@ func CheckEtcd(cfg *conf.Config) error {
 func Check(cfg *conf.Config) (problem string, err error) {
 	opt := StorageOptions(cfg, zap.NewNop())
 	opt.FS = inspectFS{vfs.ReadOnly(vfs.OS)}
-	store, err := storage.Open(opt)
+	store, err := OpenForStart(cfg, opt, vfs.OS)
 	if err != nil {
 		return "", err
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -65,6 +66,7 @@ func replicaOptions(cfg *conf.Config) replica.Options {
 	}
 	return replica.Options{
 		KeySeed:           keySeed(cfg),
+		NewEnsembleID:     strings.ToLower(rand.Text()[:16]),
 		DerivedPasswords:  cfg.Session.DerivedPasswords,
 		Audit:             cfg.Audit,
 		ServerID:          id,

@@ -191,6 +191,9 @@ func (r *recoverer) readLog() (err error) {
 	if err == nil {
 		err = rep.DigestError()
 	}
+	if err == nil && r.h.Member && r.accepting == nil { // an accepted loss begins a new lineage
+		_, err = voting.Lineage(r.h.Store, rep.Applied())
+	}
 	reason, damaged := storage.CorruptionReason(err)
 	r.h.isIncomplete = errors.As(err, new(*storage.IncompleteError))
 	if r.h.isIncomplete {
@@ -260,7 +263,7 @@ func (r *recoverer) recoverVoting() (err error) {
 	if v.LastVoters != "" || (isNew && !r.Disk.Lost) {
 		return voting.Save(r.h.Store, *v)
 	}
-	return nil
+	return voting.SaveLineage(r.h.Store, *v) // it removes one that is out of date
 }
 
 // recoverKeys gives the replica the key space that belongs to its history.

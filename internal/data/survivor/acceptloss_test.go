@@ -159,6 +159,15 @@ func TestLossIsAcceptedIfAllVotersAreEmpty(t *testing.T) {
 	assert.NoError(t, accept(second, third))
 }
 
+func TestFirstStartCanDoWithoutAVoter(t *testing.T) {
+	m := newDamagedVoter(t)
+	must.Get(Empty(m.config(), EmptyOptions{}))(t)
+	ask := func(context.Context, *conf.Config) ([]recovery.Report, error) {
+		return []recovery.Report{{ID: 2, Standing: recovery.New}}, nil
+	}
+	must.Get(Recover(t.Context(), m.config(), Options{AcceptLoss: true, Ask: ask}))(t)
+}
+
 func TestCorruptionDoesNotHideADivergence(t *testing.T) {
 	m := newDamagedVoter(t)
 	store := must.Get(storage.Open(datadir.StorageOptions(m.config(), zap.NewNop())))(t)

@@ -124,3 +124,52 @@ func TestDiskErrorIsReported(t *testing.T) {
 		fault = nil
 	}
 }
+
+const three = `[{"voters":[1,2,3]}]`
+
+func TestLineageLastsUntilAnotherProgramEntersAnEpoch(t *testing.T) {
+	store := newStore(t, 2, nil)
+	require.NoError(t, Save(store, replica.Voting{LastVoters: "1 2 3", Lineage: three}))
+	require.NoError(t, errors.Join(store.SetAcceptedEpoch(3), store.SetCurrentEpoch(3)))
+	assert.Equal(t, three, must.Get(Load(store, 1, proto.MakeZxid(3, 1)))(t).Lineage)
+
+	v := must.Get(Load(store, 1, proto.MakeZxid(4, 1)))(t)
+	assert.Empty(t, v.Lineage, "after a transaction of an epoch that it has not accepted")
+	require.NoError(t, errors.Join(SaveLineage(store, v), store.SetAcceptedEpoch(5)))
+	assert.Empty(t, must.Get(Load(store, 1, proto.MakeZxid(4, 1)))(t).Lineage, "after the next epoch")
+}
+
+func TestCorruptLineageStaysUntilItIsReplaced(t *testing.T) {
+	store := newStore(t, 2, nil)
+	require.NoError(t, Save(store, replica.Voting{LastVoters: "1 2 3", Lineage: three}))
+	path := filepath.Join("/data", "version-2", "ensemble.2")
+	require.NoError(t, vfs.ReplaceFile(store.FS(), path, []byte(`[{"voters":[1]}]`+"\n00000000\n")))
+	v := must.Get(Load(store, 1, 1))(t)
+	require.NoError(t, Save(store, v))
+	_, err := Lineage(store, 1)
+	assert.ErrorAs(t, err, new(*storage.CorruptError))
+	v.Lineage = three
+	require.NoError(t, Save(store, v))
+	assert.Equal(t, three, must.Get(Lineage(store, 1))(t))
+}
+
+func TestOtherVoters(t *testing.T) {
+	const one = `[{"voters":[1]}]`
+	for name, c := range map[string]struct {
+		record     replica.Voting
+		myid, want string
+	}{
+		"no record":          {replica.Voting{}, "", ""},
+		"a static member":    {replica.Voting{LastVoters: "1", Lineage: three}, "1", "1,2,3"},
+		"a dynamic member":   {replica.Voting{LastVoters: "1 2"}, "1", "1,2"},
+		"the only voter":     {replica.Voting{LastVoters: "1", Lineage: one}, "1\n", ""},
+		"its copy":           {replica.Voting{LastVoters: "1", Lineage: one}, "", ""},
+		"its observer":       {replica.Voting{LastVoters: "1", Lineage: one}, "2\n", "1"},
+		"standalone already": {replica.Voting{LastVoters: standalone, Lineage: three}, "1", ""},
+	} {
+		store := newStore(t, 2, nil)
+		require.NoError(t, Save(store, c.record))
+		require.NoError(t, vfs.ReplaceFile(store.FS(), filepath.Join("/data", "myid"), []byte(c.myid)))
+		assert.Equal(t, c.want, must.Get(OtherVoters(store))(t), name)
+	}
+}

@@ -162,9 +162,13 @@ func (e *Ensemble) Launch(ids ...int) {
 	}
 }
 
-// Start starts members and waits until they serve.
+// Start starts members and waits until they serve. If a new ensemble would wait for its other
+// voters, it calls [Ensemble.SkipFirstStart].
 func (e *Ensemble) Start(ids ...int) {
 	e.T.Helper()
+	if e.mayWaitAtFirstStart(ids) {
+		e.SkipFirstStart(ids...)
+	}
 	e.Launch(ids...)
 	e.AwaitServing(ids...)
 }
@@ -194,8 +198,7 @@ func (e *Ensemble) AwaitServing(ids ...int) {
 func (e *Ensemble) StartWithLeader(leader int) {
 	e.T.Helper()
 	other := slices.IndexFunc(e.Members, func(m *Member) bool { return !m.Observer }) + 1
-	e.Launch(leader, other)
-	e.AwaitServing(leader, other)
+	e.Start(leader, other)
 	var rest []int
 	for _, m := range e.Members {
 		if m.ID != leader && m.ID != other {

@@ -49,7 +49,7 @@ func lossAccepted(s *Script) {
 	s.Write(1, 2)
 }
 
-// unusedPair: 1 and 2 have been wiped, and serve. 3 is stopped, and has a.
+// unusedPair: 1 and 2 have been wiped, and wait. 3 is stopped, and has a.
 func unusedPair(s *Script) {
 	stored(s)
 	s.Stop(1, 2, 3)
@@ -86,7 +86,7 @@ func grownFromTwo(s *Script) {
 	s.Configure(1, 2, 3)
 }
 
-// laterDamage: 2 and 3 are empty, and serve. 1 is stopped and damaged, and 1,000 epochs ahead.
+// laterDamage: 2 and 3 are empty, and wait. 1 is stopped and damaged, and 1,000 epochs ahead.
 func laterDamage(s *Script) {
 	lossAccepted(s)
 	s.state.record.committed = 0

@@ -26,7 +26,10 @@ func (w *world) settle(s *state) error {
 			return err
 		}
 		waiting := w.those(s, func(x *server) bool { return x.up && !x.serving })
-		if waiting != wasWaiting || waiting != w.those(s, func(x *server) bool { return x.looking }) {
+		// A server that lacks consent is elected again and again.
+		lacksConsent := w.those(s, func(x *server) bool { return x.report.MissingConsent != "" }) != 0
+		allLook := waiting == w.those(s, func(x *server) bool { return x.looking })
+		if waiting != wasWaiting || (!allLook && !lacksConsent) {
 			quiet = 0
 		}
 		allServe := waiting == 0 && w.those(s, isUp).size() > 1 && w.those(s, leads).size() == 1

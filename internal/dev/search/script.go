@@ -200,6 +200,21 @@ func (s *Script) Configure(voters ...proto.ServerID) {
 	}
 }
 
+// EditLines restarts one server with lines that have these voters. The others are observers.
+func (s *Script) EditLines(id proto.ServerID, voters ...proto.ServerID) {
+	n, set := nodeOf(id), nodesOf(quorum.NewSet(voters...))
+	s.state.record.isEdited = true
+	s.do(func(w *world, st *state) error {
+		if err := w.stop(st, n, crash); err != nil {
+			return err
+		}
+		d := w.server(st, n).disk
+		d.committed = configFor(set, allNodes&^set)
+		w.setDisk(st, n, d)
+		return w.start(st, n)
+	})
+}
+
 // FollowAdvice takes the only step that is advised.
 func (s *Script) FollowAdvice() {
 	s.ExceedModel()

@@ -64,6 +64,21 @@ func laterEpoch(s *Script) {
 	s.Establish(2, 1)
 }
 
+// laggardAlone: 3 leads 1, and both have b. 2 lacks it, and has restarted as the only voter.
+func laggardAlone(s *Script) {
+	serving(s)
+	s.Write(3, 1)
+	s.EditLines(2, 2)
+}
+
+// halfShrunk: all have a, and have restarted. Now 1 has the voters 1 and 3, and 2 only itself.
+func halfShrunk(s *Script) {
+	serving(s)
+	s.Restart(3)
+	s.EditLines(1, 1, 3)
+	s.EditLines(2, 2)
+}
+
 // named is a search with a name, and the known bugs that it must find.
 type named struct {
 	Search
@@ -176,6 +191,10 @@ var small = []named{
 		"VoteIgnoresZxid", "LaterRoundIgnored"),
 	search("rejoin", VotesOnly, laterEpoch, Bounds{Followers: 1, Timeouts: 1},
 		"LaterEpochIgnored", "VoteIgnoresEpoch", "ElectedByMinority"),
+	search("edited-laggard", AnyLeader, laggardAlone, Bounds{Leaders: 1, Followers: 1, Writes: 1},
+		"ConsentIgnored"),
+	search("edited-lines", VotesOnly, halfShrunk, Bounds{Leaders: 2, Followers: 1},
+		"ConsentIgnored"),
 	search("unused-pair", Everything, unusedPair, Bounds{Followers: 1}),
 
 	early(search("early-break", AnyLeader, serving, Bounds{Followers: 1, Forwarded: 1, Breaks: 1},

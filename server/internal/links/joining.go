@@ -7,6 +7,7 @@ import (
 
 	"zebu/internal/incident"
 	"zebu/proto"
+	"zebu/replica"
 )
 
 // cannotJoin is a key in env.Problems. It sorts after those of more specific problems.
@@ -21,10 +22,11 @@ func explainFailedRole(event string) string {
 	return event
 }
 
-// reportJoining tells the operator why this member does not serve, unless reportObstacle does.
+// reportJoining tells the operator why this member does not serve, unless another problem does.
 func (s *Set) reportJoining() {
 	t, text := &s.timeline, ""
-	if s.env.Now()-t.outage.since >= obstacleDelay && s.watch.obstacleSince == 0 {
+	isExplained := s.watch.obstacleSince != 0 || s.member.MissingConsent() != ""
+	if s.env.Now()-t.outage.since >= obstacleDelay && !isExplained {
 		text = cmp.Or(s.describeUnheardVoters(), t.failedRole)
 	}
 	s.env.Problems.Set(cannotJoin, text)
@@ -40,9 +42,9 @@ func (s *Set) describeUnheardVoters() string {
 	if s.peerPort != nil {
 		port, addrs = "peer", quorumAddrs
 	}
-	config := s.member.Config()
+	config, refused := s.member.Config(), replica.ParseIDs(s.member.Exclusions().Foreign)
 	for _, id := range config.Voters().IDs() {
-		if s.member.Silent(id) {
+		if s.member.Silent(id) && !refused.Has(id) {
 			servers = append(servers, fmt.Sprintf("server %s (%v)",
 				incident.ServerName(id), addrs(config.Member(id))[0]))
 		}

@@ -1,0 +1,23 @@
+package mutant
+
+// The known bugs in the consent of earlier voters, and in the ensemble's identity.
+func init() {
+	const leader, member = "zab/consent.go", "replica/consent.go"
+	Bugs = append(Bugs, bug("ConsentIgnored", "a leader needs only a quorum of its own lines",
+		instead(member, `Earlier: «earlier»`, `nil`)))
+	addBug("zab", "TestLeaderNeedsTheConsentOfEachEarlierRule", "WipedVoterConsents",
+		"a wiped voter counts like one with its data",
+		always(leader, `l.consent.kept.Has(id)`))
+	addBug("zab", "TestEarlierQuorumMustAlsoEnterTheEpoch", "EarlierQuorumNotSynced",
+		"an epoch is established without a quorum of an earlier rule",
+		never(leader, `!l.hasQuorum(r.Verifier(), ids)`))
+	addBug("zab", "TestEmptyLeaderNeedsEveryVoter", "EmptyQuorumStarts",
+		"a quorum of empty servers begins an ensemble",
+		never(leader, `absent.Len() > 0`))
+	addBug("replica", "TestLineagePrecedesTheLeadersHistory", "LineageAfterHistory",
+		"a learner writes its leader's history before its lineage",
+		skip("replica/links.go", `m.consent.adopt()`))
+	addBug("replica", "TestMemberFollowsAnotherEnsembleOnlyWithoutData", "OtherEnsembleFollowed",
+		"a member gives up its data for another ensemble's",
+		never(member, `f.IsOtherEnsemble(ensemble) && f.HasContent`))
+}

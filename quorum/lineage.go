@@ -1,0 +1,42 @@
+package quorum
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// Lineage has the rules under which a history may have been continued: that of the last leader
+// that is known to have served, and then those of later leaders. A new leader needs the consent of
+// each (docs/protocol/election.md#consent).
+type Lineage []Rule
+
+// ParseLineage reads the result of [Lineage.Encode]. It returns nil for any other text.
+func ParseLineage(text string) (l Lineage) {
+	if json.Unmarshal([]byte(text), &l) != nil {
+		return nil
+	}
+	return l
+}
+
+// Encode returns l as one line, or "" if it is empty.
+func (l Lineage) Encode() string {
+	if len(l) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(l) // all its types can be encoded
+	return string(text)
+}
+
+// With returns l with the rule of c, unless it has that already or c is nil.
+func (l Lineage) With(c *Config) Lineage {
+	isSame := func(r Rule) bool { return r.String() == c.Rule().String() }
+	if c == nil || slices.ContainsFunc(l, isSame) {
+		return l
+	}
+	return append(slices.Clip(l), c.Rule())
+}
+
+// HasQuorums reports whether the servers are a quorum of each rule.
+func (l Lineage) HasQuorums(ids Set) bool {
+	return !slices.ContainsFunc(l, func(r Rule) bool { return !r.Verifier().HasQuorum(ids) })
+}
