@@ -25,7 +25,7 @@ func memberPath(m *peers.EtcdMember) string { return filepath.Join(m.DataDir, "m
 func stepBack(t *testing.T, m *peers.EtcdMember) {
 	t.Helper()
 	text := must.Get(os.ReadFile(memberPath(m)))(t)
-	cmd := exec.Command("sh", "-c", string(regexp.MustCompile(`rm member && .*`).Find(text)))
+	cmd := exec.Command("sh", "-c", string(regexp.MustCompile(`test -f .*`).Find(text)))
 	cmd.Dir = m.DataDir
 	require.NoError(t, cmd.Run())
 	require.DirExists(t, memberPath(m))

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -88,6 +89,22 @@ func Open(dataDir, walDir string) (*Dir, error) {
 		}
 		return nil, nil
 	}
+	return d.open()
+}
+
+// HasData reports whether a database has the data of a [Dir.Fingerprint]. Tools such as 'etcdutl
+// hashkv' and 'etcdutl defrag' change only its first part, the id of bbolt's transaction.
+func HasData(database, fingerprint string) (bool, error) {
+	d, err := (&Dir{Database: database, Members: map[uint64]Member{}}).open()
+	if err != nil {
+		return false, err
+	}
+	_, got, _ := strings.Cut(d.Fingerprint, "-")
+	_, want, _ := strings.Cut(fingerprint, "-")
+	return got == want, d.Close()
+}
+
+func (d *Dir) open() (*Dir, error) {
 	err := recoverPanic(func() (err error) {
 		d.db, err = bbolt.Open(d.Database, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 		if err != nil {

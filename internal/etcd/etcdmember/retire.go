@@ -2,6 +2,7 @@ package etcdmember
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -27,12 +28,22 @@ and has writes that etcd lacks. Start 'zebu etcd' instead.
 To back up, run 'etcdctl snapshot save'. To return to etcd with all writes, restore
 such a snapshot into a new directory: see "Rolling back" in zebu's replace-etcd.md.
 
-To start zebu 0.9.0 or older, or etcd WITHOUT the writes made to zebu, stop zebu,
+`
+
+const stepBackText = `To start zebu 0.9.0 or older, or etcd WITHOUT the writes made to zebu, stop zebu,
 keep etcd from restarting, and run in this directory:
 
-  rm member && mv %[1]s member
+  test -f %[1]s/snap/db && rm member && mv %[1]s member
 
-If %[1]s is gone, zebu 0.9.0 starts anyway, but etcd starts EMPTY.
+The command changes nothing if etcd's old data is gone.
+`
+
+const noStepBackText = `zebu knows of no directory with etcd's old data.
+`
+
+const removalText = `
+Without the old data, do not start etcd here: it could start EMPTY. To start
+zebu 0.9.0 or older without that data, remove this file.
 `
 
 func (m *Member) memberPath() string { return filepath.Join(m.flags.DataDir, "member") }
@@ -62,8 +73,27 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 	}
 }
 
+func database(dir string) string { return filepath.Join(dir, "snap", "db") }
+
+// findKept returns the name of the kept directory that has the imported data, or "".
+func (m *Member) findKept() string {
+	numbered, _ := fs.Glob(os.DirFS(m.flags.DataDir), keptName+".[0-9]*")
+	for _, name := range append(numbered, keptName) {
+		path := database(filepath.Join(m.flags.DataDir, name))
+		if isSame, _ := etcddir.HasData(path, m.state.Etcd); isSame {
+			return name
+		}
+	}
+	return ""
+}
+
+// writeTombstone writes the file. kept is the name of the directory with etcd's data, or "".
 func writeTombstone(path, kept string) error {
-	return vfs.ReplaceFile(vfs.OS, path, fmt.Appendf(nil, tombstoneText, kept))
+	wayBack := noStepBackText
+	if kept != "" {
+		wayBack = fmt.Sprintf(stepBackText, kept)
+	}
+	return vfs.ReplaceFile(vfs.OS, path, []byte(tombstoneText+wayBack+removalText))
 }
 
 // Retirement exchanges etcd's directory for the tombstone once this member has a write that etcd
@@ -123,7 +153,7 @@ func (r *Retirement) retireIf(isOutdated bool) (isDone bool) {
 func (r *Retirement) exchange() error {
 	m, member := r.m, r.m.memberPath()
 	if !exists(member) {
-		return writeTombstone(member, keptName)
+		return writeTombstone(member, m.findKept())
 	}
 	// The next start must find a restored directory, and refuse to serve zebu's older data.
 	db, err := os.Stat(etcddir.At(m.flags.DataDir, "").Database)
@@ -135,7 +165,11 @@ func (r *Retirement) exchange() error {
 	for n := 2; exists(kept) && !etcddir.IsTombstone(kept); n++ {
 		kept = fmt.Sprint(m.keptPath(), ".", n)
 	}
-	if err := writeTombstone(kept, filepath.Base(kept)); err != nil {
+	withData := filepath.Base(kept)
+	if !exists(database(member)) { // as in a former mount point
+		withData = m.findKept()
+	}
+	if err := writeTombstone(kept, withData); err != nil {
 		return err
 	}
 	if err := vfs.Exchange(member, kept); err != nil {

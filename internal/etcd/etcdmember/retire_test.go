@@ -3,7 +3,9 @@ package etcdmember
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"testing"
 	"time"
@@ -127,6 +129,49 @@ func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	s.remove("member")
 	must.Get(s.open(s.all()))(t)
 	require.True(t, s.isRetired(), "after a wipe")
+}
+
+// stepBack returns the command in the tombstone, or "".
+func (s *site) stepBack() string {
+	text := must.Get(os.ReadFile(s.dir + "/member"))(s)
+	return string(regexp.MustCompile(`.*rm member &&.*`).Find(text))
+}
+
+func (s *site) shell(command string) error {
+	cmd := exec.Command("sh", "-c", command)
+	cmd.Dir = s.dir
+	return cmd.Run()
+}
+
+func TestStepBackNeedsEtcdsData(t *testing.T) {
+	s := newSite(t)
+	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
+	s.remove(keptName + "/snap")
+	require.Error(t, s.shell(s.stepBack()))
+	require.True(t, s.isRetired())
+	for _, change := range []string{"rm member", "rm member && mkdir member"} {
+		require.NoError(t, s.shell(change))
+		must.Get(s.open())(t)
+		assert.Empty(t, s.stepBack(), change)
+	}
+}
+
+func TestStepBackLeadsToTheLastImport(t *testing.T) {
+	s := newSite(t)
+	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
+	s.remove("zebu")
+	s.remove("member")
+	etcddirtest.Dir{
+		PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}, {Key: "b"}},
+	}.Write(t, s.dir)
+	want := must.Get(os.ReadFile(s.dir + "/member/snap/db"))(t)
+	must.Get(s.open())(t).Retirement.BeforeLog(mvcc.NewRecord(aPut))
+	command := s.stepBack()
+	s.remove("member")
+	must.Get(s.open())(t)
+	require.Equal(t, command, s.stepBack(), "in a recreated file")
+	require.NoError(t, s.shell(command))
+	assert.Equal(t, want, must.Get(os.ReadFile(s.dir+"/member/snap/db"))(t))
 }
 
 func TestDirectoryThatIsRestoredWhileZebuRunsStays(t *testing.T) {
