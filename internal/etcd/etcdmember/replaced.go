@@ -47,7 +47,10 @@ func (m *Member) modTimes() modTimes {
 func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	last, now := cmp.Or(m.state.LastStart, &lastStart{}).Modified, m.modTimes()
 	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd > last.Etcd
-	if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
+	dirs, stepBack := m.etcdDirs(), ""
+	if kept := m.changedKeptPath(); kept != "" {
+		dirs, stepBack = []string{kept}, "run the command in the file "+m.memberPath()+", and "
+	} else if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
 		return nil
 	}
 	moveAway := func(dirs ...string) string {
@@ -62,8 +65,8 @@ func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	return fmt.Errorf("etcd's data in %[1]s has changed since zebu created %[2]s, so each may "+
 		"have writes that the other is missing.\n"+
 		"To continue with zebu's data, as after 'etcdutl defrag', move %[1]s away: %[3]s\n"+
-		"To continue with etcd's data, as after a restore, move %[2]s away: %[4]s",
-		m.etcdPath(), m.path(""), moveAway(m.etcdDirs()...), moveAway(m.path("")))
+		"To continue with etcd's data, as after a restore, %[5]smove %[2]s away: %[4]s",
+		strings.Join(dirs, " and "), m.path(""), moveAway(dirs...), moveAway(m.path("")), stepBack)
 }
 
 // checkOtherCluster returns an error if a peer has the data of another cluster that lists this

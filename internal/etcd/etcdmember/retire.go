@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -64,7 +65,7 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 	hasMigrated := m.state.Etcd != "" || exists(m.keptPath())
 	switch {
 	case old != nil:
-		m.Retirement = &Retirement{m: m, etcd: old.Summary, modified: m.modTimes().Etcd}
+		m.Retirement = &Retirement{m: m, etcd: old.Summary}
 		if m.state.Imported != nil { // it includes the writes that are only in etcd's WAL
 			m.Retirement.etcd = *m.state.Imported
 		}
@@ -87,6 +88,23 @@ func (m *Member) findKept() string {
 	return ""
 }
 
+var keptInTombstone = regexp.MustCompile(`test -f (\S+)/snap/db`)
+
+// changedKeptPath returns the directory that the tombstone names if it has other data than zebu has
+// imported, as after a restore while zebu ran. Otherwise it returns "".
+func (m *Member) changedKeptPath() string {
+	text, _ := os.ReadFile(m.memberPath())
+	match := keptInTombstone.FindSubmatch(text)
+	if match == nil || m.state.Etcd == "" {
+		return ""
+	}
+	kept := filepath.Join(m.flags.DataDir, string(match[1]))
+	if isSame, err := etcddir.HasData(database(kept), m.state.Etcd); isSame || err != nil {
+		return "" // zebu does not need that directory
+	}
+	return kept
+}
+
 // writeTombstone writes the file. kept is the name of the directory with etcd's data, or "".
 func writeTombstone(path, kept string) error {
 	wayBack := noStepBackText
@@ -99,9 +117,8 @@ func writeTombstone(path, kept string) error {
 // Retirement exchanges etcd's directory for the tombstone once this member has a write that etcd
 // lacks. Until then etcd can simply be started again. The methods report whether that is over.
 type Retirement struct {
-	m        *Member
-	etcd     etcddir.Summary
-	modified int64 // the modification time of etcd's database
+	m    *Member
+	etcd etcddir.Summary
 
 	mu                   sync.Mutex
 	isFenced, isDisarmed bool // the keys have a fence; the log may have lifted it
@@ -154,11 +171,6 @@ func (r *Retirement) exchange() error {
 	m, member := r.m, r.m.memberPath()
 	if !exists(member) {
 		return writeTombstone(member, m.findKept())
-	}
-	// The next start must find a restored directory, and refuse to serve zebu's older data.
-	db, err := os.Stat(etcddir.At(m.flags.DataDir, "").Database)
-	if err == nil && db.ModTime().UnixNano() != r.modified {
-		return fmt.Errorf("%s has changed since zebu started", member)
 	}
 	kept := m.keptPath()
 	// A tombstone there is from an interrupted attempt, anything else from an earlier migration.

@@ -1,6 +1,7 @@
 package etcdmember
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -174,13 +176,39 @@ func TestStepBackLeadsToTheLastImport(t *testing.T) {
 	assert.Equal(t, want, must.Get(os.ReadFile(s.dir+"/member/snap/db"))(t))
 }
 
-func TestDirectoryThatIsRestoredWhileZebuRunsStays(t *testing.T) {
+func TestToolsOnEtcdsDatabaseDoNotPreventRetirement(t *testing.T) {
 	s := newSite(t)
 	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
-	require.NoError(t, os.Chtimes(s.dir+"/member/snap/db", time.Time{}, time.Now().Add(time.Hour)))
+	path := s.dir + "/member/snap/db"
+	db := must.Get(bbolt.Open(path, 0o600, nil))(t) // 'etcdutl hashkv' commits nothing new
+	require.NoError(t, errors.Join(db.Update(func(*bbolt.Tx) error { return nil }), db.Close()))
+	require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(time.Hour)))
 	r.BeforeLog(mvcc.NewRecord(aPut))
-	_, err := s.open()
-	require.ErrorContains(t, err, "has changed since zebu created")
+	require.True(t, s.isRetired())
+	must.Get(s.open())(t)
+}
+
+func TestRestoreWhileZebuRunsIsNoticedAfterRetirement(t *testing.T) {
+	for name, choice := range map[string]struct{ advice, next string }{
+		"zebu": {`zebu's data, .*: (mv .*)`, "test -f member"},
+		"etcd": {`etcd's data, .*: (mv .*)`, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+			s.remove("member")
+			etcddirtest.Dir{
+				PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}, {Key: "b"}},
+			}.Write(t, s.dir)
+			r.BeforeLog(mvcc.NewRecord(aPut))
+			require.True(t, s.isRetired())
+			_, err := s.open()
+			require.ErrorContains(t, err, keptName+" has changed since zebu created")
+			move := regexp.MustCompile(choice.advice).FindStringSubmatch(err.Error())[1]
+			require.NoError(t, s.shell(move+" && "+cmp.Or(choice.next, s.stepBack())))
+			must.Get(s.open())(t)
+		})
+	}
 }
 
 // The name is never free, etcd's files are never lost, and each failure causes a warning.
