@@ -12,6 +12,7 @@ import (
 	"zebu/internal/data/backup"
 	"zebu/internal/data/datadir"
 	"zebu/internal/data/survivor"
+	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/ui"
@@ -96,18 +97,21 @@ func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err err
 }
 
 // NewEtcdDir returns the configuration for a restore into a new --data-dir of 'zebu etcd'. The
-// first start there takes the members from its flags.
+// first start there takes the members from its flags. The file that keeps etcd out may stay.
 func NewEtcdDir(dataDir string) (*conf.Config, error) {
-	dir := etcdmember.Dir(dataDir)
+	const inUse = "%s has the data of a member: stop it, and move %s away"
+	dir, member := etcdmember.Dir(dataDir), filepath.Join(dataDir, "member")
 	for _, used := range []string{
 		filepath.Join(dir, datadir.EtcdClusterFile),
 		datadir.VersionDir(dir),
-		filepath.Join(dataDir, "member"),
 	} {
 		if _, err := os.Lstat(used); err == nil {
-			return nil, fmt.Errorf("%s has the data of a member: stop it, and move its files away",
-				dataDir)
+			return nil, fmt.Errorf(inUse, dataDir, dir)
 		}
+	}
+	if _, err := os.Lstat(member); err == nil && !etcddir.IsTombstone(member) {
+		return nil, fmt.Errorf(inUse+". An empty file in its place keeps etcd from starting",
+			dataDir, member)
 	}
 	return conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: dir})
 }

@@ -1,0 +1,23 @@
+package backups
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNewEtcdDirAcceptsTheFileInEtcdsPlace(t *testing.T) {
+	dir := t.TempDir()
+	member := filepath.Join(dir, "member")
+	require.NoError(t, os.Mkdir(member, 0o700))
+	_, err := NewEtcdDir(dir)
+	require.ErrorContains(t, err, "has the data of a member")
+
+	require.NoError(t, os.Remove(member))
+	require.NoError(t, os.WriteFile(member, nil, 0o600))
+	_, err = NewEtcdDir(dir)
+	require.NoError(t, err)
+	require.FileExists(t, member)
+}
