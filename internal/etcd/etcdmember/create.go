@@ -89,13 +89,16 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 		return c, err
 	}
 	m.state.Joined, err = m.join(ctx, c)
-	m.state.Founded = !m.state.Joined && len(members) == 1
-	if err != nil || !m.state.Founded {
+	if err != nil || m.state.Joined {
 		return c, err
 	}
 	if etcddir.IsTombstone(m.memberPath()) {
-		return nil, fmt.Errorf("%s has no data: put it back, or follow the steps in the file %[2]s. "+
+		return nil, fmt.Errorf("%s has no data, and no running cluster was found to join: start "+
+			"the other members first, put the data back, or follow the steps in the file %[2]s. "+
 			"To start empty, remove %[2]s", m.path(""), m.memberPath())
+	}
+	if m.state.Founded = len(members) == 1; !m.state.Founded {
+		return c, nil
 	}
 	cfg, err := conf.LoadEtcdMember(m.flags.Server)
 	if err != nil {

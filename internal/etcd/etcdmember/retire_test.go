@@ -25,6 +25,7 @@ import (
 	"zebu/internal/dev/powercut"
 	"zebu/internal/etcd/etcddir"
 	"zebu/internal/etcd/etcddir/etcddirtest"
+	"zebu/internal/etcd/peerport"
 	"zebu/mvcc"
 )
 
@@ -131,6 +132,17 @@ func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	s.remove("member")
 	must.Get(s.open(s.all()))(t)
 	require.True(t, s.isRetired(), "after a wipe")
+}
+
+func TestMemberWithTombstoneOnlyJoins(t *testing.T) {
+	s := newSite(t)
+	id := must.Get(s.open(s.all()))(t).ClusterID()
+	s.remove("zebu")
+	require.NoError(t, os.WriteFile(s.dir+"/member", nil, 0o600))
+	_, err := s.open(s.all())
+	require.ErrorContains(t, err, "To start empty, remove")
+	s.runSecond(id, peerport.State{Members: s.config(1, 2, 3)})
+	assert.True(t, must.Get(s.open(s.all()))(t).state.Joined)
 }
 
 // stepBack returns the command in the tombstone, or "".
