@@ -1,12 +1,15 @@
 package etcdmember
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
+	"syscall"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -70,7 +73,9 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 			m.Retirement.etcd = *m.state.Imported
 		}
 	case hasMigrated && !etcddir.IsTombstone(m.memberPath()): // it is missing or empty
-		(&Retirement{m: m}).retireIf(true)
+		if r := (&Retirement{m: m}); !r.retireIf(true) {
+			m.Retirement = r
+		}
 	}
 }
 
@@ -122,7 +127,7 @@ type Retirement struct {
 
 	mu                   sync.Mutex
 	isFenced, isDisarmed bool // the keys have a fence; the log may have lifted it
-	isDone               bool
+	hasFailed, isDone    bool
 }
 
 // BeforeLog must get each record before it is logged. So a quorum has the tombstone before a write
@@ -141,7 +146,7 @@ func (r *Retirement) BeforeLog(record mvcc.Record) (isDone bool) {
 		*pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
 		isWrite = !r.isFenced || r.isDisarmed
 	}
-	return r.retireIf(isWrite)
+	return r.retireIf(isWrite || r.hasFailed)
 }
 
 // Observe must get the keys at startup and after each change. It finds the writes that have come
@@ -149,6 +154,9 @@ func (r *Retirement) BeforeLog(record mvcc.Record) (isDone bool) {
 func (r *Retirement) Observe(keys *mvcc.Store) (isDone bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.hasFailed {
+		return true // only BeforeLog retries, because this also runs without writes
+	}
 	r.isFenced = len(keys.Alarms(pb.AlarmType_CORRUPT)) > 0
 	isSynced := !keys.Empty()
 	return r.retireIf(isSynced && etcddir.Summarize(keys) != r.etcd)
@@ -158,17 +166,31 @@ func (r *Retirement) retireIf(isOutdated bool) (isDone bool) {
 	if !isOutdated || r.isDone {
 		return r.isDone
 	}
-	r.isDone = true
-	if err := r.exchange(); err != nil {
+	err := r.exchange()
+	if err != nil && !r.hasFailed {
+		r.hasFailed = true
 		r.m.warnOfLoss("cannot replace "+r.m.memberPath()+" with a file, so etcd could start "+
 			"there without the writes made to zebu. Do not start etcd, and do not back up its files",
 			zap.Error(err))
 	}
-	return true
+	r.isDone = err == nil || isPermanent(err)
+	return r.isDone
+}
+
+// isPermanent reports whether an error is due to a mount point, the file system or permissions.
+func isPermanent(err error) bool {
+	causes := []error{
+		syscall.EBUSY, syscall.EXDEV, syscall.EINVAL, syscall.EROFS,
+		errors.ErrUnsupported, fs.ErrPermission,
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (r *Retirement) exchange() error {
 	m, member := r.m, r.m.memberPath()
+	if etcddir.IsTombstone(member) { // an earlier attempt has failed only at its last step
+		return vfs.OS.SyncDir(m.flags.DataDir)
+	}
 	if !exists(member) {
 		return writeTombstone(member, m.findKept())
 	}

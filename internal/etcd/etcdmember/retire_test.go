@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"syscall"
 	"testing"
 	"time"
 
@@ -220,6 +221,35 @@ func TestRestoreWhileZebuRunsIsNoticedAfterRetirement(t *testing.T) {
 			require.NoError(t, s.shell(move+" && "+cmp.Or(choice.next, s.stepBack())))
 			must.Get(s.open())(t)
 		})
+	}
+}
+
+func TestFailedExchangeIsRetriedAtLaterWrites(t *testing.T) {
+	s := newSite(t)
+	core, warnings := observer.New(zap.WarnLevel)
+	s.log = zap.New(core)
+	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+	warnings.TakeAll()
+	away := filepath.Join(t.TempDir(), "away")
+	require.NoError(t, os.Rename(s.dir, away))
+	for range 2 {
+		require.False(t, r.BeforeLog(mvcc.NewRecord(aPut)))
+	}
+	assert.Equal(t, 1, warnings.Len())
+	require.NoError(t, os.Rename(away, s.dir))
+	s.withKeys(func(keys *mvcc.Store) {
+		assert.True(t, r.Observe(keys), "it runs too often for retries")
+	})
+	require.False(t, s.isRetired())
+	assert.True(t, r.BeforeLog(mvcc.NewRecord(aPut)) && s.isRetired())
+}
+
+func TestImpossibleExchangeIsNotRetried(t *testing.T) {
+	for errno, want := range map[syscall.Errno]bool{
+		syscall.EBUSY: true, syscall.EINVAL: true, syscall.EXDEV: true, syscall.ENOSYS: true,
+		syscall.ENOSPC: false, syscall.EIO: false, syscall.EMFILE: false,
+	} {
+		assert.Equal(t, want, isPermanent(os.NewSyscallError("renameat2", errno)), errno)
 	}
 }
 
