@@ -39,7 +39,8 @@ keep etcd from restarting, and run in this directory:
 
   test -f %[1]s/snap/db && rm member && mv %[1]s member
 
-The command changes nothing if etcd's old data is gone.
+The command changes nothing if that database is gone. If etcd had a --wal-dir
+elsewhere, it must still be there.
 `
 
 const noStepBackText = `zebu knows of no directory with etcd's old data.
@@ -47,7 +48,7 @@ const noStepBackText = `zebu knows of no directory with etcd's old data.
 
 const removalText = `
 Without the old data, do not start etcd here: it could start EMPTY. To start
-zebu 0.9.0 or older without that data, remove this file.
+zebu 0.9.0 or older without that data, remove this file, and move any --wal-dir away.
 `
 
 func (m *Member) memberPath() string { return filepath.Join(m.flags.DataDir, "member") }
