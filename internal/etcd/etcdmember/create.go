@@ -97,7 +97,8 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 			"the other members first, put the data back, or follow the steps in the file %[2]s. "+
 			"To start empty, remove %[2]s", m.path(""), m.memberPath())
 	}
-	if m.state.Founded = len(members) == 1; !m.state.Founded {
+	m.state.Founded = len(members) == 1
+	if !m.state.Founded {
 		return c, nil
 	}
 	cfg, err := conf.LoadEtcdMember(m.flags.Server)

@@ -158,6 +158,12 @@ func (s *site) shell(command string) error {
 	return cmd.Run()
 }
 
+// restoreOtherData writes a directory of etcd that differs from that of migrateAlone.
+func (s *site) restoreOtherData() {
+	changes := []etcddirtest.Change{{Key: "a"}, {Key: "b"}}
+	etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: changes}.Write(s.T, s.dir)
+}
+
 func TestStepBackNeedsEtcdsData(t *testing.T) {
 	s := newSite(t)
 	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
@@ -176,9 +182,7 @@ func TestStepBackLeadsToTheLastImport(t *testing.T) {
 	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
 	s.remove("zebu")
 	s.remove("member")
-	etcddirtest.Dir{
-		PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}, {Key: "b"}},
-	}.Write(t, s.dir)
+	s.restoreOtherData()
 	want := must.Get(os.ReadFile(s.dir + "/member/snap/db"))(t)
 	must.Get(s.open())(t).Retirement.BeforeLog(mvcc.NewRecord(aPut))
 	command := s.stepBack()
@@ -210,9 +214,7 @@ func TestRestoreWhileZebuRunsIsNoticedAfterRetirement(t *testing.T) {
 			s := newSite(t)
 			r := s.migrateAlone(etcddirtest.Dir{}).Retirement
 			s.remove("member")
-			etcddirtest.Dir{
-				PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}, {Key: "b"}},
-			}.Write(t, s.dir)
+			s.restoreOtherData()
 			r.BeforeLog(mvcc.NewRecord(aPut))
 			require.True(t, s.isRetired())
 			_, err := s.open()
@@ -246,8 +248,13 @@ func TestFailedExchangeIsRetriedAtLaterWrites(t *testing.T) {
 
 func TestImpossibleExchangeIsNotRetried(t *testing.T) {
 	for errno, want := range map[syscall.Errno]bool{
-		syscall.EBUSY: true, syscall.EINVAL: true, syscall.EXDEV: true, syscall.ENOSYS: true,
-		syscall.ENOSPC: false, syscall.EIO: false, syscall.EMFILE: false,
+		syscall.EBUSY:  true,
+		syscall.EINVAL: true,
+		syscall.EXDEV:  true,
+		syscall.ENOSYS: true,
+		syscall.ENOSPC: false,
+		syscall.EIO:    false,
+		syscall.EMFILE: false,
 	} {
 		assert.Equal(t, want, isPermanent(os.NewSyscallError("renameat2", errno)), errno)
 	}
