@@ -70,7 +70,9 @@ func TestSyncNeedsAQuorumButNoTransaction(t *testing.T) {
 
 func TestSyncPassesTheWritesOfOthers(t *testing.T) {
 	for name, c := range map[string]struct{ writer, reader proto.ServerID }{
-		"both at the leader": {3, 3}, "at the leader": {1, 3}, "at a follower": {3, 1},
+		"both at the leader": {3, 3},
+		"at the leader":      {1, 3},
+		"at a follower":      {3, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := servingCluster(t, "vvv")
