@@ -29,9 +29,9 @@ func (s *Server) PermitReconfig(
 	}
 	defer s.state.RUnlock()
 	tree := r.Tree()
-	node := tree.Lookup("/zookeeper/config")
+	acl := tree.ACL(tree.Lookup("/zookeeper/config")) // no client can delete it
 	switch {
-	case mayConnect && node != nil && tree.Permits(tree.ACL(node), proto.PermWrite, ids):
+	case mayConnect && tree.Permits(acl, proto.PermWrite, ids):
 		return nil
 	case !s.env.Config.Quorum.Reconfig:
 		return grpcstatus.Error(codes.FailedPrecondition, "zebu: reconfigEnabled is false")

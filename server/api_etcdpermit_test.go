@@ -13,6 +13,8 @@ import (
 	"zebu/internal/dev/peertest"
 	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/state"
 	"zebu/server/internal/zktest"
 )
 
@@ -63,4 +65,17 @@ func TestReconfigPermissionFollowsTheSettings(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReconfigPermissionOfAStalledServer(t *testing.T) {
+	s := Server{state: state.New(nil), ensemble: &ensemble{}}
+	memnet.Test(t, func(t *testing.T) {
+		leader, _, _ := startHangingEnsemble(t)
+		s.clients, s.security, s.env = leader.clients, leader.security, leader.env
+		s.state.Stalled = func() bool { return true }
+		s.state.Lock()
+		assert.ErrorIs(t, s.PermitReconfig(t.Context(), otherAddr, nil), keyspace.ErrTryElsewhere)
+		s.ensemble = nil
+		assert.NoError(t, s.PermitReconfig(t.Context(), otherAddr, nil), "a standalone one refuses later")
+	})
 }

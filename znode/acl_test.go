@@ -172,6 +172,12 @@ func TestPermitsExplicitly(t *testing.T) {
 	}
 }
 
+func TestPermitsAll(t *testing.T) {
+	tree, acl := New(Options{}), []proto.ACL{{Perms: proto.PermRead | proto.PermWrite, ID: alice}}
+	assert.True(t, tree.PermitsAll(acl, proto.PermRead|proto.PermWrite, []proto.ID{alice}))
+	assert.False(t, tree.PermitsAll(acl, proto.PermRead|proto.PermAdmin, []proto.ID{alice}))
+}
+
 func TestMatchIP(t *testing.T) {
 	tests := []struct {
 		who, acl string

@@ -111,6 +111,7 @@ func TestConfigCheckWarnsAboutAccess(t *testing.T) {
 		plain + "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=": password,
 		plain + "zebu.admin.superOnly=false":                                                  password,
 		plain + "zebu.admin.anonymous=allow":                                                  "",
+		plain + "admin.enableServer=false zebu.admin.superOnly=false":                         "",
 		plain + "admin.enableServer=false":                                                    "",
 		plain + discovery:                                                                     "",
 		secure + discovery:                                                                    shows,

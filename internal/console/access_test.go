@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"context"
 	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
@@ -164,6 +165,14 @@ func TestEtcdUsers(t *testing.T) {
 	f.want(reader, "etcd/changes", nil, 200, "roles", "!changes")
 	f.want(reader, "etcd/put", object{"key": []byte("app/b")}, 403)
 	f.want(reader, "znode/check", nil, 401)
+}
+
+func TestHistoryFailsIfTheVisitorCannotBeChecked(t *testing.T) {
+	f := start(t)
+	f.Guard.Inspect = func(context.Context, guard.Need, *guard.Visit, *guard.Facts) error {
+		return errNotServing
+	}
+	f.want(asOwner, "znode/history", named("/"), 503)
 }
 
 func TestOnlyCommandsMayUseAnyHostName(t *testing.T) {

@@ -148,7 +148,8 @@ func TestChangesOmitNamesBelowProtectedZnodes(t *testing.T) {
 	defer body.Close()
 	stream := json.NewDecoder(body)
 	f.wantChanges(stream, "created /open")
-	f.create("/new", "", creatorACL...)
+	allButRead := proto.ACL{Perms: proto.PermAll &^ proto.PermRead, ID: anyone}
+	f.create("/new", "", append(slices.Clone(creatorACL), allButRead)...)
 	f.create("/new/a", "")
 	f.create("/new/a/b", "")
 	f.create("/open/a", "")

@@ -85,7 +85,11 @@ func TestCertificateCountsForKeysOnlyIfTheEtcdPortAcceptsIt(t *testing.T) {
 	assert.True(t, in.etcdAccepts(client))
 	c.ClientCertAuth, c.TrustedCAFile = false, "ca.crt"
 	assert.True(t, in.etcdAccepts(client))
-	assert.False(t, in.etcdAccepts(visits["AdminServer"]))
+	for link, v := range visits {
+		var f guard.Facts
+		assert.NoError(t, in.inspectEtcd(guard.AllKeys, v, &f))
+		assert.Equal(t, link == "etcd API", f.EtcdCertificate, link)
+	}
 	c.TLSPolicy.AllowedCNs = []string{"other"}
 	assert.False(t, in.etcdAccepts(client))
 }
