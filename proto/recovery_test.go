@@ -31,12 +31,15 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 		n.Version = NotificationVersion
 		before := n.Append(nil)
 		n.Recovery = recovery
-		n.Recovery.Holders = "1 2 3"
+		n.Recovery.Holders, n.Recovery.Ensemble, n.Recovery.Lineage = "1 2 3", "id", "[]"
 		b := n.Append(nil)
 		assert.Equal(t, before, b[:len(before)], "the bytes that release 0.3.0 reads")
 		var got Notification
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got)
+		b, n.Recovery.Ensemble, n.Recovery.Lineage = b[:len(b)-8-len("id[]")], "", ""
+		require.NoError(t, got.Decode(b))
+		assert.Equal(t, n, got, "the bytes that release 0.9.0 sends")
 		b, n.Recovery.Holders = b[:len(b)-4-len("1 2 3")], ""
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got, "the bytes that release 0.5.0 sends")

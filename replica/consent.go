@@ -78,7 +78,8 @@ func (c *consent) admitLeader(p *proto.QuorumPacket) bool {
 	if f.IsOtherEnsemble(ensemble) && !c.voter.NeedsLeaderState() {
 		c.learner.DiscardHistory() // equal zxids would hide that the sessions and ids differ
 	}
-	if c.next = quorum.ParseLineage(lineage); c.next == nil {
+	c.next = quorum.ParseLineage(lineage)
+	if c.next == nil {
 		c.next = c.voter.Lineage() // as with ZooKeeper, an older release, or an observer master
 	}
 	return true

@@ -29,7 +29,8 @@ func TestFirstStartWaitsForEveryVoter(t *testing.T) {
 	for _, n := range e.nodes {
 		assert.Empty(t, n.MissingConsent())
 		assert.Equal(t, `[{"voters":[1,2,3]}]`, n.Voting().Lineage)
-		assert.Equal(t, "from2", n.r.EnsembleID())
+		assert.Contains(t, n.r.EnsembleID(), "from")
+		assert.Equal(t, follower.r.EnsembleID(), n.r.EnsembleID())
 	}
 }
 

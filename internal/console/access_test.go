@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"context"
 	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"

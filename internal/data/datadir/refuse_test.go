@@ -60,8 +60,8 @@ func TestStandaloneServerRefusesAMembersData(t *testing.T) {
 
 func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
 	cfg := standaloneIn(t)
-	cfg.Quorum.ServerID, cfg.Quorum.StandaloneEnabled = 1, false
-	cfg.Quorum.Config = must.Get(quorum.ParseConfig("server.1=127.0.0.1:1:2"))(t)
+	cfg.Quorum.ServerID, cfg.Quorum.Standalone = 1, false
+	cfg.Quorum.Config = *must.Get(quorum.ParseConfig("server.1=127.0.0.1:1:2"))(t)
 	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
 	defer store.Close()
 	dropped := func(v replica.Voting) string {

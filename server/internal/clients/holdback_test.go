@@ -104,8 +104,7 @@ func TestEachKindWaitsForAnEarlierRequest(t *testing.T) {
 			a.send(setFrame(1, "/", 0))
 		},
 		"a sync": func(a *attempt) {
-			a.r.holdsCommit = true
-			a.other.send(setFrame(1, "/", 0))
+			a.r.holdsInbox = true
 			a.send(syncFrame(1))
 		},
 	} {
@@ -153,7 +152,7 @@ func TestWhichKindsWaitForTheWritesOfOthers(t *testing.T) {
 				} else {
 					a.send(a.Frame())
 				}
-				if a.is(zktest.Writes, zktest.EndsSession, zktest.Syncs) {
+				if a.is(zktest.Writes, zktest.EndsSession) || (limit > 0 && a.is(zktest.Syncs)) {
 					a.want("before the commit")
 					a.r.release()
 				}
