@@ -354,8 +354,8 @@ func (ps *Peers) Failed(leader proto.ServerID) {
 	}
 }
 
-// forgive gives a peer with heartbeats another chance.
-func (ps *Peers) forgive(id proto.ServerID) {
+// Forgive gives a peer with heartbeats another chance.
+func (ps *Peers) Forgive(id proto.ServerID) {
 	if p := ps.get(id); p != nil && !p.plain {
 		p.hasFailed, p.doublings, p.avoidUntil = false, 0, 0
 	}
@@ -364,7 +364,7 @@ func (ps *Peers) forgive(id proto.ServerID) {
 // reconnected records a new connection. The peer may have restarted, so the time since its last
 // heartbeat is no delay.
 func (ps *Peers) reconnected(id proto.ServerID) {
-	ps.forgive(id)
+	ps.Forgive(id)
 	if p := ps.get(id); p != nil {
 		p.beatAt = 0
 	}
@@ -372,7 +372,7 @@ func (ps *Peers) reconnected(id proto.ServerID) {
 
 // Served records that this server serves with a leader, which may be itself.
 func (ps *Peers) Served(leader proto.ServerID) {
-	ps.forgive(leader)
+	ps.Forgive(leader)
 	for _, p := range ps.list {
 		p.hasFailed, p.doublings = false, 0
 	}

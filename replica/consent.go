@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"zebu/election"
+	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/eligibility"
@@ -12,11 +14,6 @@ import (
 )
 
 var errOtherEnsemble = errors.New("the leader belongs to another ensemble than this server's data")
-
-// OthersAreAhead is the result of [Member.MissingConsent] if the members that it needs are running,
-// but have later writes and are not elected.
-const OthersAreAhead = "another server has later writes, but is not elected with these server " +
-	"lines. Restore the old lines on all servers"
 
 // consent is the protocol by which a history is continued only by its own ensemble, and with the
 // consent of those who last wrote it (docs/protocol/election.md#consent). It keeps the member's
@@ -111,7 +108,7 @@ func (c *consent) tick() {
 	switch {
 	case c.voter.Abstains(), c.leader != nil && c.leader.HasConsent():
 		c.missing = ""
-	case c.leader != nil && c.missing != OthersAreAhead:
+	case c.leader != nil && c.missing != recovery.OthersAreAhead:
 		c.setMissing(cmp.Or(c.leader.MissingConsent(), c.missing))
 	}
 }
@@ -119,9 +116,9 @@ func (c *consent) tick() {
 // endRole records whether a leader has resigned for a server that is ahead.
 func (c *consent) endRole(err error) {
 	if c.leader != nil && errors.Is(err, zab.ErrAhead) {
-		c.setMissing(OthersAreAhead)
+		c.setMissing(recovery.OthersAreAhead)
 		c.elector.delay = c.o.Timing.Tick / 4 // or it may be elected again at once
-	} else if c.missing == OthersAreAhead {
+	} else if c.missing == recovery.OthersAreAhead {
 		c.missing = ""
 	}
 }
@@ -133,10 +130,26 @@ func (c *consent) setMissing(why string) {
 	c.missing = why
 }
 
+// isMissing reports whether this member leads, and lacks only consent.
+func (c *consent) isMissing() bool { return c.leader != nil && c.leader.MissingConsent() != "" }
+
+// announce says in outgoing notifications whether this member waits for consent.
+func (c *consent) announce(messages []election.Message) {
+	isMissing := c.isMissing()
+	for i := range messages {
+		messages[i].Notification.Recovery.NeedsConsent = isMissing
+	}
+}
+
 // checkNotification ends the role of a leader that lacks consent, if the sender has the first data
 // that it hears of, or is a better candidate.
 func (c *consent) checkNotification(from proto.ServerID, n *proto.Notification) {
-	if c.leader == nil || c.leader.MissingConsent() == "" || !c.Config().Voters().Has(from) {
+	if n.Recovery.NeedsConsent {
+		// Attempts to join such a leader time out. If this member then avoided it, the leader might
+		// never have all the servers that it needs at the same time.
+		c.elector.el.Peers().Forgive(from)
+	}
+	if !c.isMissing() || !c.Config().Voters().Has(from) {
 		return
 	}
 	order := cmp.Or(cmp.Compare(n.PeerEpoch, c.current), cmp.Compare(n.Zxid, c.r.LastLogged()))

@@ -118,3 +118,16 @@ func TestMemberFollowsAnotherEnsembleOnlyWithoutData(t *testing.T) {
 		assert.Equal(t, !hasData, leader.count(proto.PacketSnap, 1) > snapshots, "gets a snapshot")
 	}
 }
+
+// Followers time out while they wait. They must all be there when the last voter starts.
+func TestFirstStartEndsWheneverTheLastVoterStarts(t *testing.T) {
+	for wait := range proto.Millis(8) {
+		e := stoppedCluster(t, "vvvvv", staticLines, func(o *nodeOptions) { o.FastFailover = true })
+		for id := range proto.ServerID(4) {
+			e.add(id + 2)
+			e.pass(3 * tickTime)
+		}
+		e.pass(wait * 7 * tickTime)
+		e.await(25*tickTime, e.add(1).Serving)
+	}
+}
