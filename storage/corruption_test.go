@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -99,20 +101,33 @@ func withoutTrailers(t *testing.T, log []byte) []byte {
 }
 
 func TestZooKeeperMayLogTransactionsTwice(t *testing.T) {
-	log := writeLog(t, [][]byte{{1}, {2}, {3}, {4}})[0].after
-	size := frameSize + len(setData(1, []byte{1})) + eorSize
-	with := func(header []byte, records ...int) []byte {
-		b := bytes.Clone(header[:fileHeaderSize])
-		for _, n := range records {
-			b = append(b, log[fileHeaderSize+(n-1)*size:][:size]...)
+	const e2 = 2 << 32
+	open := func(zxids ...proto.Zxid) ([]proto.Zxid, error) {
+		opt := options(t.TempDir())
+		s, _, _, _ := restore(t, opt)
+		require.NoError(t, s.Close())
+		removeMark(t, opt)
+		var b Batch
+		for _, z := range zxids {
+			b.Add(z, setData(z, nil))
 		}
-		return b
+		log := (&proto.FileHeader{Magic: proto.TxnLogMagic, Version: logVersion}).Append(nil)
+		path := filepath.Join(opt.DataDir, versionDir, "log.1")
+		require.NoError(t, os.WriteFile(path, append(log, b.buf...), 0o600))
+		opt.TrustEmpty = true
+		s, _, _, _, err := tryRestore(t, opt) // it copies the log
+		require.NoError(t, s.Close())
+		if err != nil {
+			return nil, err
+		}
+		_, _, got, _ := restore(t, opt)
+		return got.zxids, nil
 	}
-	last, err := lastRead(t, with(withoutTrailers(t, log), 1, 1, 2, 3, 2, 3, 4, 4))
+	got, err := open(1, 1, 2, 3, 2, 3, e2+1, 3, e2+1, e2+2, e2+2)
 	require.NoError(t, err)
-	assert.EqualValues(t, 4, last)
-	_, err = lastRead(t, with(log, 1, 2, 2, 3))
-	assert.ErrorContains(t, err, "0x2 is not 0x3", "in a log of zebu")
+	assert.Equal(t, []proto.Zxid{1, 2, 3, e2 + 1, e2 + 2}, got)
+	_, err = open(1, 2, e2+1, 3)
+	assert.ErrorContains(t, err, "0x3 does not follow")
 }
 
 var (

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
@@ -74,6 +75,8 @@ type LogReader struct {
 	last proto.Zxid
 	tail Tail
 	err  error
+
+	epochEnds []proto.Zxid // the last zxids of the epochs before that of last
 }
 
 // OpenLog opens a log file. A transaction of more than maxRecord bytes is treated as damage.
@@ -132,18 +135,27 @@ func (r *LogReader) readHeader() error {
 
 // Next returns the next record, io.EOF after the last one, or a [CorruptError].
 //
-// It skips the transactions that a log without trailers has twice. A ZooKeeper 3.8.0 follower
-// appends them again if its synchronisation fails and is repeated.
+// It skips transactions that the log has had before. A ZooKeeper 3.8.0 follower appends them again
+// if its synchronisation fails and is repeated.
 func (r *LogReader) Next() (Record, error) {
 	for {
 		last := r.last
 		rec, err := r.next()
 		z := rec.Header.Zxid
-		if err != nil || r.trailers || z > last || z < r.first || z.Epoch() != last.Epoch() {
+		if err == nil && z.Epoch() > last.Epoch() {
+			r.epochEnds = append(r.epochEnds, last)
+		}
+		if err != nil || z > last || !r.hasRead(z, last) {
 			return rec, err
 		}
 		r.last = last
 	}
+}
+
+// hasRead reports whether z is among the transactions of this log up to last.
+func (r *LogReader) hasRead(z, last proto.Zxid) bool {
+	includes := func(end proto.Zxid) bool { return z <= end && z.Epoch() == end.Epoch() }
+	return z >= r.first && (includes(last) || slices.ContainsFunc(r.epochEnds, includes))
 }
 
 func (r *LogReader) next() (Record, error) {
