@@ -10,6 +10,13 @@ import (
 	"zebu/internal/sys/vfs"
 )
 
+// MarkWithoutLogs records that the snapshots of a new directory need no logs. Call it after they
+// are written.
+func MarkWithoutLogs(fsys vfs.FS, snapDir string) error {
+	mark := historyend.Mark{State: historyend.Closed}
+	return vfs.ReplaceFile(fsys, filepath.Join(snapDir, files.HistoryEndCopy), mark.Append(nil))
+}
+
 // MayHideLostLogs reports whether a directory has snapshots whose logs are elsewhere, and
 // [Store.Restore] could not tell that those are missing. That is so if ZooKeeper has run last.
 func MayHideLostLogs(fsys vfs.FS, snapDir string) bool {

@@ -86,3 +86,10 @@ func TestVotersAreStaleAfterZooKeeperHasRun(t *testing.T) {
 	}
 	assert.NoError(t, startError(cfg))
 }
+
+func TestNewDirectoryNeedsNoLogVolume(t *testing.T) {
+	cfg := conf.Default()
+	cfg.DataDir, cfg.DataLogDir = t.TempDir(), t.TempDir()
+	require.NoError(t, FoundEtcdCluster(cfg, zap.NewNop()))
+	assert.NoError(t, startError(cfg))
+}

@@ -64,7 +64,7 @@ func WriteRestoredTo(ctx context.Context, cfg *conf.Config, r *backup.Restored, 
 			return err
 		}
 	}
-	return ctx.Err()
+	return errors.Join(ctx.Err(), storage.MarkWithoutLogs(vfs.OS, VersionDir(dir)))
 }
 
 // moveIntoPlace moves the new history in tmp to dir, which has passed checkUnused.
