@@ -170,7 +170,7 @@ func (m *Member) loadConfig() (err error) {
 	if q := &m.Config.Quorum; q.Config.Member(q.ServerID) == nil {
 		return m.RemovedError()
 	}
-	m.Config.Log.AutoCreateDB = !m.state.Joined
+	m.Config.Log.AutoCreateDB = !m.state.Joined && !etcddir.IsTombstone(m.memberPath())
 	return nil
 }
 
