@@ -119,15 +119,16 @@ func TestMemberFollowsAnotherEnsembleOnlyWithoutData(t *testing.T) {
 	}
 }
 
-// Followers time out while they wait. They must all be there when the last voter starts.
-func TestFirstStartEndsWheneverTheLastVoterStarts(t *testing.T) {
-	for wait := range proto.Millis(8) {
-		e := stoppedCluster(t, "vvvvv", staticLines, func(o *nodeOptions) { o.FastFailover = true })
-		for id := range proto.ServerID(4) {
-			e.add(id + 2)
-			e.pass(3 * tickTime)
-		}
-		e.pass(wait * 7 * tickTime)
-		e.await(25*tickTime, e.add(1).Serving)
-	}
+func TestLeaderThatWaitsForConsentIsNotAvoided(t *testing.T) {
+	e := stoppedCluster(t, "vvv", staticLines, func(o *nodeOptions) { o.FastFailover = true })
+	n := e.add(1)
+	e.add(3)
+	e.pass(tickTime)
+	limit := n.ConnectLimit(3)
+	n.do(func() { n.Unreachable(3, assert.AnError) })
+	require.Greater(t, n.ConnectLimit(3), limit)
+	leads := proto.Notification{State: proto.Leading, Leader: 3, Heartbeats: true}
+	leads.Recovery = proto.SenderRecovery{Exists: true, NeedsConsent: true}
+	n.do(func() { _ = n.HandleNotification(3, &leads) })
+	assert.Equal(t, limit, n.ConnectLimit(3))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/adler32"
 	"io"
 	"os"
 	"path/filepath"
@@ -107,13 +108,13 @@ func TestZooKeeperMayLogTransactionsTwice(t *testing.T) {
 		s, _, _, _ := restore(t, opt)
 		require.NoError(t, s.Close())
 		removeMark(t, opt)
-		var b Batch
-		for _, z := range zxids {
-			b.Add(z, setData(z, nil))
-		}
 		log := (&proto.FileHeader{Magic: proto.TxnLogMagic, Version: logVersion}).Append(nil)
-		path := filepath.Join(opt.DataDir, versionDir, "log.1")
-		require.NoError(t, os.WriteFile(path, append(log, b.buf...), 0o600))
+		for _, z := range zxids {
+			txn := setData(z, nil)
+			log = proto.AppendInt64(log, int64(adler32.Checksum(txn)))
+			log = append(proto.AppendStr(log, string(txn)), proto.TxnEOR)
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(opt.DataDir, versionDir, "log.1"), log, 0o600))
 		opt.TrustEmpty = true
 		s, _, _, _, err := tryRestore(t, opt) // it copies the log
 		require.NoError(t, s.Close())

@@ -189,6 +189,7 @@ func TestEmptyMembersHaveALaterEpoch(t *testing.T) {
 	killAll(nodes...)
 	for _, n := range emptied {
 		n.empty()
+		n.ensemble.SkipFirstStart(n.member.ID) // as under ZooKeeper, they need no third server
 		n.member.Properties = []string{"zookeeper.forceSnapshotSync=true"}
 	}
 	for range 3 {
@@ -211,18 +212,6 @@ func TestEmptyMembersHaveALaterEpoch(t *testing.T) {
 		n.ensemble.AwaitServing(n.member.ID)
 		n.require(map[string]bool{"/kept": true})
 	}
-}
-
-// TestFirstLeaderDies starts the third server only after the first leader has died.
-func TestFirstLeaderDies(t *testing.T) {
-	t.Parallel()
-	e := peertest.NewEmptyEnsemble(t, "tickTime=200", "initLimit=50", "syncLimit=20")
-	for range 3 {
-		e.Add("zebu")
-	}
-	e.Start(1, 2)
-	e.Kill(e.Leader())
-	e.Start(3)
 }
 
 // TestStandaloneBecomesEnsemble adds two empty servers to a standalone one.
@@ -385,6 +374,7 @@ func TestEmptyServersServe(t *testing.T) {
 	survivor.Kill()
 	nodes[1].empty()
 	nodes[2].empty()
+	survivor.ensemble.SkipFirstStart(2, 3) // as under ZooKeeper, they need no third server
 	start(nodes[1:]...)
 	survivor.recover(1, "If that ensemble has the wrong data, stop it first")
 	killAll(nodes...)

@@ -20,6 +20,7 @@ import (
 
 	"zebu/internal/dev/peers"
 	"zebu/internal/dev/peertest"
+	"zebu/internal/dev/wait"
 	"zebu/internal/etcd/etcdflags"
 )
 
@@ -148,7 +149,15 @@ func TestStaticCluster(t *testing.T) {
 	client := func(i int) *clientv3.Client {
 		return connectTo(t, all[i].ClientURL, &tls.Config{InsecureSkipVerify: true})
 	}
-	startMembers(t, zebu, auto, all[:2]...)
+	for _, m := range all[:2] {
+		require.NoError(t, m.Start(zebu, auto...))
+	}
+	wait.Until(t, "a member names the missing one", func() bool {
+		return strings.Contains(all[0].Log()+all[1].Log(), "an absent voter may have some")
+	})
+	startMembers(t, zebu, auto, all[2])
+	all[2].End(os.Kill)
+	require.NoError(t, os.RemoveAll(all[2].DataDir))
 	putKey(t, client(0), "without the third member")
 
 	require.NoError(t, all[2].Start(zebu, append(auto, "--initial-cluster-token=other")...))

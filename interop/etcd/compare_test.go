@@ -205,6 +205,7 @@ func TestMemberWithAnEmptySnapshotRepairsKeys(t *testing.T) {
 // snapshot.0.
 func TestMemberWithoutTransactionsRepairsKeys(t *testing.T) {
 	e := comparedEnsemble{withEtcd(peertest.NewEnsemble(t, "zebu", "zebu", "zebu"))}
+	e.Lines = append(e.Lines, "zebu.session.derivedPasswords=true") // a key would be a transaction
 	e.Start(1, 3)
 	e.Start(2)
 	e.stop(1)
@@ -233,6 +234,7 @@ func TestRebuildingKeysForAVoterWithoutData(t *testing.T) {
 	for _, id := range []int{1, 2} {
 		shell(t, e.Member(id).DataDir(), "rm -r version-2")
 	}
+	e.SkipFirstStart(1, 2)
 	for range 2 {
 		e.Start(1, 2)
 		e.stop(1, 2)

@@ -80,6 +80,7 @@ func startClients(t *testing.T, kinds ...string) *clients {
 	kazoo := peertest.Kazoo(t, "workers.py")
 
 	e := peertest.NewEmptyEnsemble(t, "tickTime=2000", "initLimit=10", "syncLimit=5")
+	e.Properties = []string{peertest.SuperDigest}
 	c := &clients{t: t, e: e, open: map[*peertest.Member]bool{}, acked: map[string]int{}}
 	for _, kind := range kinds {
 		if m := e.Add(kind); kind == "zebu" {
