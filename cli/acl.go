@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -20,18 +21,20 @@ var aclCommands = []command{
 		help:  "print the ACL of a node",
 		min:   1,
 		run:   getACL,
-		flags: []flag{statFlag},
+		flags: []flag{statFlag, {"R", "", "also print the nodes whose ACL differs from their parent's"}},
 	},
 	{
 		name: "setAcl",
-		args: "path acl",
-		help: "replace the ACL of a node",
-		min:  2,
+		args: "path [acl]",
+		help: "replace the ACL of a node, or add and remove entries",
+		min:  1,
 		run:  setACL,
 		flags: []flag{
 			statFlag,
 			{"v", "version", "only if the ACL has this version"},
 			{"R", "", "apply it to the whole subtree"},
+			{"add", aclValue, "grant these permissions, and keep the other entries"},
+			{"remove", aclValue, "revoke these permissions, and keep the other entries"},
 		},
 	},
 	{
@@ -71,6 +74,36 @@ func parseACL(text string) ([]proto.ACL, error) {
 		acl = append(acl, proto.ACL{Perms: bits, ID: id})
 	}
 	return acl, nil
+}
+
+// newACL parses an ACL that is about to be stored.
+func (c *call) newACL(text string) ([]proto.ACL, error) {
+	acl, err := parseACL(text)
+	if err != nil {
+		return nil, err
+	}
+	return acl, c.checkDigests(acl)
+}
+
+// checkDigests refuses a digest that is not a hash, except in [Options.Compat] mode. Servers accept
+// a password there. It then matches nobody, and is stored in plain text.
+func (c *call) checkDigests(acl []proto.ACL) error {
+	for _, a := range acl {
+		_, hash, _ := strings.Cut(a.ID.ID, ":")
+		if a.ID.Scheme == "digest" && !isHash(hash) && !c.o.Compat {
+			return &hintedError{&usageError{"A digest entry needs USER:HASH, not a password"},
+				"Compute the hash with: printf %s USER:PASSWORD | openssl dgst -sha1 -binary | base64"}
+		}
+	}
+	return nil
+}
+
+// isHash reports whether text is the Base64 of an MD5 or SHA hash. Hexadecimal text can look like
+// that.
+func isHash(text string) bool {
+	sum, err := base64.StdEncoding.Strict().DecodeString(text)
+	isHex := strings.Trim(text, "0123456789abcdefABCDEF") == ""
+	return err == nil && !isHex && slices.Contains([]int{16, 20, 28, 32, 48, 64}, len(sum))
 }
 
 // x509Entry matches an entry for a certificate, such as x509:"CN=joe,O=acme":r, with the comma that
@@ -130,55 +163,47 @@ func aclsOf(acl []proto.ACL) []aclJSON {
 	return out
 }
 
+// aclText formats an ACL as setAcl reads it.
+func aclText(acl []proto.ACL) string {
+	entries := make([]string, len(acl))
+	for i, a := range acl {
+		entries[i] = a.ID.Scheme + ":" + a.ID.ID + ":" + client.PermLetters(a.Perms)
+	}
+	return strings.Join(entries, ",")
+}
+
 func getACL(ctx context.Context, c *call) error {
-	path := c.args[0]
-	acl, s, err := c.zk.ACL(ctx, path)
-	if err != nil {
-		return withPath(path, err)
+	if !c.has("R") {
+		return c.eachACL(ctx, func(n *node) error {
+			var b strings.Builder
+			for _, a := range n.acl {
+				fmt.Fprintf(&b, "'%s,'%s\n: %s\n", a.ID.Scheme, a.ID.ID, client.PermLetters(a.Perms))
+			}
+			return c.emitACL(n, b.String())
+		})
 	}
-	var b strings.Builder
-	for _, a := range acl {
-		fmt.Fprintf(&b, "'%s,'%s\n: %s\n", a.ID.Scheme, a.ID.ID, client.PermLetters(a.Perms))
-	}
+	var above [][]proto.ACL // by depth
+	return c.walk(ctx, c.args[0], walkOptions{acl: true, skipProtected: true}, func(n *node) error {
+		above = append(above[:n.depth], n.acl)
+		if n.depth > 0 && sameACL(n.acl, above[n.depth-1]) {
+			return nil
+		}
+		return c.emitACL(n, n.path+" "+aclText(n.acl)+"\n")
+	})
+}
+
+// emitACL prints the ACL of a node, or text. With -s it adds the metadata.
+func (c *call) emitACL(n *node, text string) error {
 	v := struct {
 		Path string    `json:"path"`
 		ACL  []aclJSON `json:"acl"`
 		Stat *statJSON `json:"stat,omitempty"`
-	}{Path: path, ACL: aclsOf(acl)}
+	}{Path: n.path, ACL: aclsOf(n.acl)}
 	if c.has("s") {
-		v.Stat = statOf(s)
-		b.WriteString(statText(s))
+		v.Stat = statOf(n.stat)
+		text += statText(n.stat)
 	}
-	return c.emit(v, b.String())
-}
-
-func setACL(ctx context.Context, c *call) error {
-	path := c.args[0]
-	acl, err := parseACL(c.args[1])
-	if err != nil {
-		return err
-	}
-	version, err := c.version()
-	if err != nil {
-		return err
-	}
-	if c.has("R") {
-		return c.walk(ctx, path, walkOptions{}, func(n *node) error {
-			_, err := c.zk.SetACL(ctx, n.path, acl, version)
-			if isNoNode(err) && n.path != path {
-				return nil
-			}
-			return withPath(n.path, err)
-		})
-	}
-	s, err := c.zk.SetACL(ctx, path, acl, version)
-	if err != nil {
-		return withPath(path, err)
-	}
-	if c.json {
-		return c.emit(nodeJSON{Path: path, Stat: statOf(s)}, "")
-	}
-	return c.emitWithStat(nodeJSON{Path: path}, "", s)
+	return c.emit(v, text)
 }
 
 func addAuth(ctx context.Context, c *call) error {

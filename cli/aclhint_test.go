@@ -16,7 +16,7 @@ func TestHintAfterNoAuth(t *testing.T) {
 	got := run(t, o, `create /sasl
 create /sasl/child
 setAcl /sasl world:anyone:r,sasl:kafka:cdrwa
-create /both x world:anyone:r,sasl:kafka:cdrwa,digest:a:b:cdrwa
+create /both x world:anyone:r,sasl:kafka:cdrwa,`+oldID+`:cdrwa
 create /hidden x sasl:kafka:cdrwa
 `)
 	require.Zero(t, got.code, got.err)

@@ -18,7 +18,7 @@ func TestCdAndRm(t *testing.T) {
 		{"cd /app\nset b data\nget b", "data\n", 0},
 		{"cd /none", "", ExitNoNode},
 		{"rm -r app", "", ExitUsage},
-		{"cd /app\ncd none\nrm b", "", ExitUsage},
+		{"cd /app\ncd none\nrm b", "", ExitNoNode},
 		{"cd /app\nconnect " + o.Server + "/app\nrm b", "", ExitUsage},
 		{"cd /app\nrm -r ''", "", ExitUsage},
 		{"cd /app\nrm -r a/", "", ExitUsage},

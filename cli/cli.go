@@ -9,7 +9,6 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/textfile"
 )
 
 // Options configure a shell.
@@ -91,50 +90,12 @@ func Run(ctx context.Context, o Options) int {
 	}
 	switch {
 	case len(o.Command) > 0:
-		return s.runUntilInterrupt(ctx, o.Command)
+		ctx, stop := interrupt.Context(ctx, interrupt.CtrlC)
+		defer stop()
+		s.finish(s.execute(ctx, o.Command))
+		return s.lastExitCode
 	case o.Terminal:
 		return s.runInteractive(ctx)
 	}
 	return s.runScript(ctx)
-}
-
-// runScript runs the commands from the input, one for each line, as zkCli does without a terminal.
-// It returns the exit code of the last command.
-func (s *shell) runScript(ctx context.Context) int {
-	if s.o.Compat {
-		fmt.Fprint(s.out, "Welcome to ZooKeeper!\nJLine support is disabled\n")
-	}
-	lines, err := textfile.NewReader(s.o.In)
-	if err != nil {
-		return s.fail(fmt.Errorf("read commands: %w", err))
-	}
-	code := 0
-	for !s.quit && ctx.Err() == nil {
-		line, err := readLine(lines, s.dataLimit())
-		line = trimEOL(line)
-		if line != "" {
-			code = s.runLine(ctx, line)
-		}
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return s.fail(fmt.Errorf("read commands: %w", err))
-		}
-	}
-	return code
-}
-
-func trimEOL(line string) string {
-	for len(line) > 0 && (line[len(line)-1] == '\n' || line[len(line)-1] == '\r') {
-		line = line[:len(line)-1]
-	}
-	return line
-}
-
-// runUntilInterrupt runs one command. Ctrl-C cancels it.
-func (s *shell) runUntilInterrupt(ctx context.Context, words []string) int {
-	ctx, stop := interrupt.Context(ctx, interrupt.CtrlC)
-	defer stop()
-	return s.run(ctx, words)
 }

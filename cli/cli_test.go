@@ -132,13 +132,14 @@ func TestCommands(t *testing.T) {
 		{"addWatch -m", "addWatch -m persistent /app\nset /app/a x\ncreate /app/n", "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:NodeChildrenChanged path:/app zxid: 11", "", 0},
 		{"addWatch: mode", "addWatch -m nope /app", "", "Usage: addWatch", ExitUsage},
 		{"printwatches", "printwatches\nprintwatches off\nget -w /app\nset /app x\nprintwatches", "printwatches is on\nroot\nprintwatches is off", "", 0},
-		{"history", "ls /\nhistory\nredo 0\nredo 9\nredo x", `\[app, zookeeper\]\n0 - ls /\n1 - history\n\[app, zookeeper\]`, "Command index out of range", ExitUsage},
+		{"history", "ls /\nhistory\nredo 0\nredo 9", `\[app, zookeeper\]\n0 - ls /\n1 - history\n\[app, zookeeper\]`, "Command index out of range", ExitUsage},
+		{"redo: no number", "redo x", "", "x is not a number", ExitUsage},
 		{"redo of redo", "version\nredo 0\nredo 1\nhistory", "ZooKeeper CLI version: test\nZooKeeper CLI version: test\nZooKeeper CLI version: test\n0 - version\n1 - version\n2 - version\n3 - history", "", 0},
 		{"close", "close\nls /", "", "Not connected\n  Use connect to open", ExitConnection},
 		{"close and connect", "close\nconnect\nls /", `\[app, zookeeper\]`, "", 0},
 		{"connect: bad", "connect h:x", "", "not a port", ExitUsage},
 		{"quit", "quit\nls /", "", "", 0},
-		{"quit after a failure", "get /none\nquit", "", "Node does not exist", ExitNoNode},
+		{"quit after a failure", "delete /none\nquit", "", "Node does not exist", ExitNoNode},
 		{"ls2", "ls2 /app/a", `\[x\]\ncZxid(.|\n)*`, "Please use 'ls [-s] path'", 0},
 		{"rmr", "rmr /app\nls /", `\[zookeeper\]`, "Please use 'deleteall'", 0},
 		{"help for rmr", "help rmr", `deleteall (.|\n)*`, "", 0},
@@ -220,7 +221,7 @@ addWatch /r
 removewatches /r
 tree /app
 find /app
-grep two /app
+grep new /app
 du /app
 help
 delete /app/b
@@ -393,7 +394,7 @@ func TestWatch(t *testing.T) {
 	got := run(t, o, "set /app/a changed\n")
 	require.Zero(t, got.code, got.err)
 	out.await(t, "changed  /app/a  version 1, 7 bytes: changed")
-	run(t, o, "create /app/n\nset /elsewhere x\ndelete /app/n\nset /app x\n")
+	run(t, o, "create /app/n\ncreate /elsewhere x\ndelete /app/n\nset /app x\n")
 	out.await(t, "created  /app/n")
 	out.await(t, "deleted  /app/n")
 	out.await(t, "changed  /app  version 1, 1 bytes: x")
@@ -528,7 +529,7 @@ func FuzzLine(f *testing.F) {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		words := split(line)
+		words, _ := split(line)
 		if len(words) == 0 {
 			return
 		}

@@ -16,10 +16,11 @@ type command struct {
 	args      string // arguments as the usage shows them
 	help      string // one line
 	flags     []flag
-	min       int  // minimum number of arguments
-	local     bool // needs no session
-	noFlags   bool // words with a dash are arguments
-	extension bool // does not exist in zkCli
+	min       int   // minimum number of arguments
+	local     bool  // needs no session
+	noFlags   bool  // words with a dash are arguments
+	extension bool  // does not exist in zkCli
+	harmless  error // a script continues after this error
 	run       func(context.Context, *call) error
 }
 

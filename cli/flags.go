@@ -12,6 +12,9 @@ type flag struct {
 	name, value, help string
 }
 
+// aclValue is the value of flags that can be repeated. Their lists of entries are joined.
+const aclValue = "entry"
+
 // outputFlag is accepted by every command.
 var outputFlag = flag{"o", "json|text", "output format"}
 
@@ -75,7 +78,11 @@ func parseFlags(c *command, words []string) (map[string]string, []string, error)
 					"Missing argument for option: " + f.name + "\n" + c.synopsis(),
 				}
 			}
-			set[f.name] = unquote(value)
+			value = unquote(value)
+			if earlier, ok := set[f.name]; ok && f.value == aclValue {
+				value = earlier + "," + value
+			}
+			set[f.name] = value
 			break
 		}
 	}

@@ -20,6 +20,9 @@ func (s *shell) dataLimit() int { return max(maxData, s.o.MaxFrame) }
 
 // readFile passes a file to read, or the input if name is "-".
 func (c *call) readFile(name string, read func(io.Reader) ([]byte, error)) ([]byte, error) {
+	if name == "-" && c.isScript() {
+		return nil, &usageError{"standard input has the script: name a file instead of -"}
+	}
 	in := c.o.In
 	if name != "-" {
 		f, err := os.Open(name)

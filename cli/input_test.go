@@ -44,7 +44,7 @@ func TestLargeExportIsRead(t *testing.T) {
 }
 
 func TestEndlessDataAndLine(t *testing.T) {
-	c := &call{shell: &shell{o: Options{In: endless(0)}}}
+	c := &call{shell: &shell{o: Options{In: endless(0), Command: []string{"set"}}}}
 	if _, err := c.readData("-"); err == nil || !strings.Contains(err.Error(), "64 MiB") {
 		t.Errorf("data: got %v, want the limit", err)
 	}

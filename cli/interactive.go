@@ -12,6 +12,7 @@ import (
 	"github.com/reeflective/readline"
 	"github.com/reeflective/readline/inputrc"
 
+	"zebu/internal/sys/interrupt"
 	"zebu/internal/sys/terminal"
 )
 
@@ -166,18 +167,9 @@ func (s *shell) runInteractive(ctx context.Context) int {
 			fmt.Fprintln(s.out)
 			break
 		}
-		line = strings.TrimSpace(line)
-		if line == "" {
-			continue
-		}
-		words := split(line)
-		if len(words) == 0 {
-			continue
-		}
-		s.mu.Lock()
-		s.history = append(s.history, line)
-		s.mu.Unlock()
-		s.runUntilInterrupt(ctx, words)
+		running, stop := interrupt.Context(ctx, interrupt.CtrlC)
+		_ = s.runLine(running, strings.TrimSpace(line)) // it has printed the error
+		stop()
 	}
 	return 0
 }

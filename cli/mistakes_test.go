@@ -41,3 +41,8 @@ func TestIdentities(t *testing.T) {
 	got = run(t, o, "connect "+o.Server+"/app\nwhoami")
 	assert.NotContains(t, got.out, "joe", "after connect to another address")
 }
+
+func TestYAMLSyntaxErrorIsQuotedInFull(t *testing.T) {
+	_, err := parse([]byte("root: @app"))
+	assert.ErrorContains(t, err, "found character that cannot start any token")
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,11 +45,12 @@ var nodeCommands = []command{
 		flags: []flag{statFlag, versionFlag, {"b", "", "the data is in base64"}, fileFlag},
 	},
 	{
-		name: "create",
-		args: "path [data] [acl]",
-		help: "create a node",
-		min:  1,
-		run:  create,
+		name:     "create",
+		args:     "path [data] [acl]",
+		help:     "create a node",
+		min:      1,
+		run:      create,
+		harmless: proto.ErrNodeExists,
 		flags: []flag{
 			{"s", "", "append a sequence number to the name"},
 			{"e", "", "ephemeral: deleted when the session closes or expires"},
@@ -65,19 +65,21 @@ var nodeCommands = []command{
 		},
 	},
 	{
-		name:  "delete",
-		args:  "path",
-		help:  "delete a node without children",
-		min:   1,
-		run:   deleteNode,
-		flags: []flag{versionFlag, dryRunFlag},
+		name:     "delete",
+		args:     "path",
+		help:     "delete a node without children",
+		min:      1,
+		run:      deleteNode,
+		harmless: proto.ErrNoNode,
+		flags:    []flag{versionFlag, dryRunFlag},
 	},
 	{
-		name: "deleteall",
-		args: "path",
-		help: "delete a node and its descendants",
-		min:  1,
-		run:  deleteAll,
+		name:     "deleteall",
+		args:     "path",
+		help:     "delete a node and its descendants",
+		min:      1,
+		run:      deleteAll,
+		harmless: proto.ErrNoNode,
 		flags: []flag{
 			{
 				"b",
@@ -94,6 +96,7 @@ var nodeCommands = []command{
 		min:       1,
 		extension: true,
 		run:       rm,
+		harmless:  proto.ErrNoNode,
 		flags:     []flag{{"r", "", "delete recursively"}, versionFlag, dryRunFlag},
 	},
 	{
@@ -238,14 +241,7 @@ func ls(ctx context.Context, c *call) error {
 		if _, _, err := c.zk.Get(ctx, path, watch); err != nil {
 			return withPath(path, err)
 		}
-		n, err := fetch(ctx, c.zk, path, walkOptions{watch: watch})
-		if err != nil {
-			return withPath(path, err)
-		}
-		if err := c.emit(nodeJSON{Path: path}, path+"\n"); err != nil {
-			return err
-		}
-		return c.listBelow(ctx, n, walkOptions{watch: watch})
+		return c.walk(ctx, path, walkOptions{watch: watch}, c.listChildren)
 	}
 	children, s, err := c.zk.Children(ctx, path, watch)
 	if err != nil {
@@ -258,16 +254,21 @@ func ls(ctx context.Context, c *call) error {
 		"["+strings.Join(children, ", ")+"]\n", s)
 }
 
-// listBelow prints the children of a node, and then the descendants of each child. This is zkCli's
-// order.
-func (c *call) listBelow(ctx context.Context, n *node, o walkOptions) error {
+// listChildren prints the paths of a node's children, so they precede their own descendants. This
+// is zkCli's order.
+func (c *call) listChildren(n *node) error {
+	if n.depth == 0 {
+		if err := c.emit(nodeJSON{Path: n.path}, n.path+"\n"); err != nil {
+			return err
+		}
+	}
 	for _, name := range n.children {
 		p := client.Join(n.path, name)
 		if err := c.emit(nodeJSON{Path: p}, p+"\n"); err != nil {
 			return err
 		}
 	}
-	return eachChild(ctx, c.zk, n, o, func(below *node) error { return c.listBelow(ctx, below, o) })
+	return nil
 }
 
 // setData sets Data if data is text, and otherwise Base64.
@@ -437,7 +438,7 @@ func create(ctx context.Context, c *call) error {
 		return err
 	}
 	if len(c.args) > acl {
-		if n.ACL, err = parseACL(c.args[acl]); err != nil {
+		if n.ACL, err = c.newACL(c.args[acl]); err != nil {
 			return err
 		}
 	}
@@ -539,60 +540,6 @@ func (c *call) emitPath(path string, err error) error {
 		return c.emit(nodeJSON{Path: path}, "")
 	}
 	return nil
-}
-
-func deleteAll(ctx context.Context, c *call) error {
-	path := c.args[0]
-	size, err := c.number("b", 1000, 32)
-	if err != nil {
-		return &usageError{"-b argument must be an int value"}
-	}
-	if c.has("n") {
-		return c.walk(ctx, path, walkOptions{}, c.emitDryRun)
-	}
-	if !c.has("b") && deleteAtOnce(ctx, c.zk, path) {
-		return c.emitPath(path, nil)
-	}
-	var tree []string
-	err = c.walk(ctx, path, walkOptions{}, func(n *node) error {
-		tree = append(tree, n.path)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	slices.Reverse(tree) // children before parents
-	if size <= 0 {
-		for _, p := range tree {
-			if err := c.zk.Delete(ctx, p, client.AnyVersion); err != nil {
-				return withPath(p, err)
-			}
-		}
-		return c.emitPath(path, nil)
-	}
-	for len(tree) > 0 && err == nil {
-		batch := tree[:min(int(size), len(tree))]
-		tree = tree[len(batch):]
-		err = c.zk.DeleteAll(ctx, batch)
-	}
-	if err != nil {
-		c.printInfo("Failed to delete some node(s) in the subtree!")
-		if c.o.Compat {
-			return nil // zkCli reports success too
-		}
-		return withPath(path, err)
-	}
-	return c.emitPath(path, nil)
-}
-
-// deleteAtOnce deletes an existing subtree in one transaction, if the server has zebu.keeper. It
-// returns false after any error, so that the caller can delete in batches and report its own.
-func deleteAtOnce(ctx context.Context, zk *client.Client, path string) bool {
-	if zk.KeeperFlags(ctx)&proto.FlagRemoveRecursive == 0 {
-		return false
-	}
-	_, err := zk.Exists(ctx, path, false)
-	return err == nil && zk.DeleteRecursive(ctx, path) == nil
 }
 
 func stat(ctx context.Context, c *call) error {

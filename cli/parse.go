@@ -112,10 +112,10 @@ func parseYAML(text []byte) (*yaml.Node, error) {
 // plainError rewrites an error of the YAML library in the style of the other errors in this file.
 func plainError(err error) error {
 	var values *yaml.TypeError
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
-	if errors.As(err, &values) {
-		text = values.Errors[0]
+	if !errors.As(err, &values) {
+		return errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
 	}
+	text := values.Errors[0]
 	if line, _, found := strings.Cut(text, "cannot "); found { // the rest names Go types
 		text = line + "unexpected value"
 	}

@@ -226,46 +226,53 @@ func eventName(t proto.EventType) string {
 	return "event " + strconv.Itoa(int(t))
 }
 
-// wordPattern matches one argument of a line: a quoted one, or one that ends at the next space.
-var wordPattern = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']\S*`)
+// wordPattern matches one argument of a line: a quoted one, or one that ends at the next space. It
+// also matches a quote that is not closed.
+var wordPattern = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']\S*|["']`)
 
-// split splits a line into words as zkCli does: only quotes at the beginning of a word count.
-func split(line string) []string {
+// split splits a line into words as zkCli does: only quotes at the beginning of a word count. zkCli
+// ignores an unclosed quote, and so stores half of a value.
+func split(line string) ([]string, error) {
 	words := wordPattern.FindAllString(line, -1)
 	for i, w := range words {
-		if n := len(w); n >= 2 && (w[0] == '"' || w[0] == '\'') && w[n-1] == w[0] {
-			words[i] = w[1 : n-1]
+		switch {
+		case w == `"` || w == "'":
+			return nil, &hintedError{&usageError{"The line has no closing quote: " + w},
+				"To store data with line breaks, use -f FILE."}
+		case w[0] == '"' || w[0] == '\'':
+			words[i] = w[1 : len(w)-1]
 		}
 	}
-	return words
+	return words, nil
 }
 
-// runLine runs a line of a script and adds it to the history.
-func (s *shell) runLine(ctx context.Context, line string) int {
-	words := split(line)
-	if len(words) == 0 {
-		return 0
+// runLine runs a line and adds it to the history. It prints the error that it returns.
+func (s *shell) runLine(ctx context.Context, line string) error {
+	words, err := split(line)
+	if err == nil && len(words) == 0 {
+		return nil
 	}
-	s.history = append(s.history, line)
-	code := s.run(ctx, words)
-	if code != 0 && words[0] == "cd" {
-		s.setDir("") // the script goes on, and must not change nodes in the wrong place
+	if err == nil {
+		s.mu.Lock()
+		s.history = append(s.history, line)
+		s.mu.Unlock()
+		err = s.execute(ctx, words)
+		if err != nil && words[0] == "cd" && s.isScript() {
+			s.setDir("") // a script that continues must not change nodes in the wrong place
+		}
 	}
-	return code
+	s.finish(err)
+	return err
 }
 
-// run runs one command, prints its error, if any, and returns the exit code.
-func (s *shell) run(ctx context.Context, words []string) int {
-	err := s.execute(ctx, words)
+// finish prints the error of a command, if any, and records its exit code.
+func (s *shell) finish(err error) {
 	s.awaitEvents()
-	if s.quit {
-		return s.lastExitCode
-	}
-	s.lastExitCode = 0
 	if err != nil {
 		s.lastExitCode = s.fail(err)
+	} else if !s.quit {
+		s.lastExitCode = 0
 	}
-	return s.lastExitCode
 }
 
 // execute finds the command, parses its flags and runs it.
@@ -309,7 +316,11 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 			return err
 		}
 	}
-	return c.withACLHint(ctx, cmd.run(ctx, c))
+	err = c.withACLHint(ctx, cmd.run(ctx, c))
+	if cmd.harmless != nil && errors.Is(err, cmd.harmless) {
+		return &harmlessError{err}
+	}
+	return err
 }
 
 // identify adds the identities of the command line to a new session. Servers that the command

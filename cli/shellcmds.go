@@ -106,7 +106,7 @@ func redo(ctx context.Context, c *call) error {
 		return &usageError{"Command index out of range"}
 	}
 	line := c.history[n]
-	words := split(line)
+	words, _ := split(line) // the history has only valid lines
 	if words[0] == "redo" {
 		return &usageError{"No redoing redos"}
 	}

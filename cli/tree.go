@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"regexp"
@@ -87,7 +88,8 @@ func tree(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.walk(ctx, c.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
+	o := walkOptions{depth: depth, skipProtected: true}
+	return c.walk(ctx, c.pathArg(0), o, func(n *node) error {
 		var b strings.Builder
 		for i, last := range n.last {
 			switch inner := i < len(n.last)-1; {
@@ -133,7 +135,8 @@ func find(ctx context.Context, c *call) error {
 		return &usageError{"-type " + kind + ": expected p or e"}
 	}
 	found := false
-	err = c.walk(ctx, c.pathArg(0), walkOptions{depth: depth}, func(n *node) error {
+	o := walkOptions{depth: depth, skipProtected: true}
+	err = c.walk(ctx, c.pathArg(0), o, func(n *node) error {
 		named := true
 		if c.has("name") {
 			named, _ = path.Match(glob, path.Base(n.path)) // the pattern is valid, see above
@@ -176,7 +179,8 @@ func grep(ctx context.Context, c *call) error {
 		return &usageError{err.Error()}
 	}
 	found := false
-	err = c.walk(ctx, c.pathArg(1), walkOptions{data: true, depth: depth}, func(n *node) error {
+	o := walkOptions{data: true, depth: depth, skipProtected: true}
+	err = c.walk(ctx, c.pathArg(1), o, func(n *node) error {
 		lines := bytes.Split(n.data, []byte("\n"))
 		if !pattern.Match(n.data) && !slices.ContainsFunc(lines, pattern.Match) {
 			return nil
@@ -219,7 +223,7 @@ func du(ctx context.Context, c *call) error {
 		return &usageError{"-d " + c.flags["d"] + ": expected a number of levels"}
 	}
 	var all, open []*usage // open has the subtrees that contain the current node
-	err = c.walk(ctx, c.pathArg(0), walkOptions{}, func(n *node) error {
+	err = c.walk(ctx, c.pathArg(0), walkOptions{skipProtected: true}, func(n *node) error {
 		open = open[:min(len(open), n.depth)]
 		if int64(n.depth) <= depth {
 			u := &usage{Path: n.path}
@@ -231,7 +235,7 @@ func du(ctx context.Context, c *call) error {
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil && !errors.As(err, new(*skippedError)) {
 		return err
 	}
 	if !c.json {
@@ -244,7 +248,7 @@ func du(ctx context.Context, c *call) error {
 			return err
 		}
 	}
-	return nil
+	return err
 }
 
 // isSystemPath reports whether path is one of the servers' own nodes. They are visible only without

@@ -26,8 +26,8 @@ import (
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On
 a terminal the shell is interactive; otherwise it reads one command per line from
-standard input. It supports all commands and flags of ZooKeeper's zkCli, and more.
-'zebu cli help' lists them.
+standard input, and stops at the first error. It supports all commands and flags of
+ZooKeeper's zkCli, and more. 'zebu cli help' lists them.
 
 Flags take one or two dashes, and must precede the command:
 

@@ -65,7 +65,7 @@ ExecStartPost=/usr/bin/rclone copy ${BACKUP_DIR} store:backups/zebu --include /[
 	g.write("/etc/systemd/system/zebu-backup.timer.d/override.conf",
 		"[Timer]\nOnActiveSec=1\nAccuracySec=1\nRandomizedDelaySec=0")
 	g.sh(`install -d -o zebu /srv/store
-		zebu cli create /protected secret digest:user:hash:r
+		zebu cli create /protected secret digest:user:smGaoVKd/cQkjm7b88GyorAUz20=:r
 		systemctl enable --now zebu-backup.timer`)
 	g.await("journalctl -u zebu-backup | grep -E 'Finished|Failed'")
 	g.sh("systemctl start zebu-backup; systemctl start zebu-backup")
