@@ -173,7 +173,7 @@ func (s *snapshotter) purge() {
 	t := time.NewTicker(interval)
 	defer t.Stop()
 	for {
-		s.purgeOnce()
+		s.purgePeriods(snapPeriod(s.env.Config))
 		select {
 		case <-t.C:
 		case <-s.env.Stopped():
@@ -206,9 +206,28 @@ func (s *snapshotter) keepLogsForBackup() {
 	s.keepUntil.Store(int64(s.env.Now() + env.Millis(etcdPurgeInterval)))
 }
 
-func (s *snapshotter) purgeOnce() {
+// purgeOnce keeps only the newest snapshots, because space is short.
+func (s *snapshotter) purgeOnce() { s.purgePeriods(storage.Period{}) }
+
+// maxPeriodBytes limits how much log a purge reads, and retains, for each snapshot that it keeps.
+const maxPeriodBytes = 256 << 20
+
+// snapPeriod returns the least distance between the snapshots of a [snapTrigger]. "zebu etcd"
+// needs none, because it writes no extra snapshots.
+func snapPeriod(cfg *conf.Config) storage.Period {
+	if cfg.Etcd.Member {
+		return storage.Period{}
+	}
+	p := storage.Period{Txns: cfg.Snapshot.Count / 2, Bytes: maxPeriodBytes}
+	if limit := cfg.Snapshot.LogLimit; limit > 0 {
+		p.Bytes = min(p.Bytes, limit/2)
+	}
+	return p
+}
+
+func (s *snapshotter) purgePeriods(p storage.Period) {
 	store := s.history.Store
-	err := errors.Join(store.Purge(s.env.Config.Snapshot.Retain), store.PurgeReplaced())
+	err := errors.Join(store.PurgePeriods(s.env.Config.Snapshot.Retain, p), store.PurgeReplaced())
 	if err != nil {
 		s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
 	}

@@ -27,6 +27,7 @@ import (
 //   - There is none if the newest snapshot has all transactions.
 //   - It replaces the previous snapshot if that was an extra one of the same process.
 //   - There is none if the disk is nearly full.
+//   - It does not shorten the history that the periodic purge keeps; see [snapPeriod].
 //
 // "zebu etcd" writes none. It has no such runbooks, and its own purge would soon remove logs from
 // which damaged keys can be rebuilt.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -8,15 +9,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
 	"zebu/internal/data/datadir"
 	"zebu/internal/dev/memnet"
 	"zebu/internal/dev/wait"
 	"zebu/replica"
 	"zebu/server/internal/zktest"
+	"zebu/storage"
 )
 
 // historyFiles returns the logs or snapshots of a server, the newest last.
@@ -90,6 +94,38 @@ func TestNewestSnapshotAndLogHaveTheTreeAfterRestarts(t *testing.T) {
 			requireWholeTree(t, m.Server, "/a0", "/b0", "/c0")
 		}
 	})
+}
+
+func TestRestartsDoNotShortenTheHistory(t *testing.T) {
+	t.Parallel()
+	check := func(t *testing.T, all ...*restorable) {
+		for _, m := range all {
+			m.cfg.Snapshot.Retain, m.cfg.Snapshot.PurgeInterval = 3, time.Second
+		}
+		var first string
+		for i := range 7 {
+			restartAll(all...)
+			createOn(all, fmt.Sprint("start", i, "-"), 1)
+			awaitExtraSnapshot(t, all[0].Server)
+			first = cmp.Or(first, historyFiles(all[0].Server, "log")[0])
+		}
+		time.Sleep(3 * time.Second) // virtual time
+		assert.FileExists(t, first)
+		assert.Len(t, historyFiles(all[0].Server, "snapshot"), 1+3, "the first and the newest")
+	}
+	memnet.Run(t, "standalone", func(t *testing.T) {
+		check(t, &restorable{t: t, cfg: standaloneConfig(t)})
+	})
+	memnet.Run(t, "ensemble", func(t *testing.T) { check(t, newRestorables(t, "")...) })
+}
+
+func TestSnapPeriodIsTheEarliestTrigger(t *testing.T) {
+	cfg := &conf.Config{Snapshot: conf.Snapshot{Count: 100}}
+	assert.Equal(t, storage.Period{Txns: 50, Bytes: maxPeriodBytes}, snapPeriod(cfg))
+	cfg.Snapshot.LogLimit = 2000
+	assert.Equal(t, storage.Period{Txns: 50, Bytes: 1000}, snapPeriod(cfg))
+	cfg.Etcd.Member = true
+	assert.Zero(t, snapPeriod(cfg))
 }
 
 func TestElectionsDoNotPileUpSnapshots(t *testing.T) {

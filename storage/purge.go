@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,7 +23,19 @@ const MinRetain = 3
 // snapshots that remain. Purge keeps the newest ones, and all logs that they need. It verifies the
 // checksum of each snapshot that it counts. If there are fewer than keep valid snapshots, it
 // removes nothing. It always keeps the logs that are newer than the newest snapshot.
-func (s *Store) Purge(keep int) error {
+func (s *Store) Purge(keep int) error { return s.PurgePeriods(keep, Period{}) }
+
+// Period is the least amount of log between two snapshots that the writes have caused. Either limit
+// ends a period.
+type Period struct {
+	Txns  int
+	Bytes int64
+}
+
+// PurgePeriods is like [Store.Purge], but also keeps the newest keep snapshots that are a period
+// apart, and their logs. Snapshots after restarts and elections therefore do not shorten the
+// history. It removes the other snapshots between these.
+func (s *Store) PurgePeriods(keep int, p Period) error {
 	if keep < MinRetain {
 		return fmt.Errorf("purge: %d snapshots are too few; keep at least %d", keep, MinRetain)
 	}
@@ -31,7 +44,7 @@ func (s *Store) Purge(keep int) error {
 	if s.checkComplete() != nil {
 		return nil // the damaged files are kept
 	}
-	if err := s.purge(keep); err != nil {
+	if err := s.purge(keep, p); err != nil {
 		return fmt.Errorf("purge: %w", err)
 	}
 	return nil
@@ -47,7 +60,7 @@ func (s *Store) Keep(z proto.Zxid, needed bool) {
 	}
 }
 
-func (s *Store) purge(keep int) error {
+func (s *Store) purge(keep int, p Period) error {
 	snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 	if err != nil {
 		return err
@@ -64,6 +77,10 @@ func (s *Store) purge(keep int) error {
 			continue
 		}
 		kept++
+	}
+	var between []dataFile
+	if p != (Period{}) {
+		oldest, between = s.extendToPeriods(snaps, oldest, keep, p)
 	}
 	needed := snaps[oldest].zxid
 	if z := s.keepAfter.Load(); z != nil {
@@ -91,11 +108,52 @@ func (s *Store) purge(keep int) error {
 		return err
 	}
 	removed += n
+	for _, snap := range between {
+		if err := s.opt.FS.Remove(snap.path); err != nil {
+			return err
+		}
+		removed++
+	}
 	if removed > 0 {
 		s.opt.Log.Info("purged old snapshots and logs",
 			zap.Int("files", removed), zap.Stringer("oldestSnapshot", needed))
 	}
 	return errors.Join(s.syncDir(s.snapDir), s.syncDir(s.logDir))
+}
+
+// extendToPeriods moves oldest, the index of the oldest snapshot to keep, back to the start of the
+// last keep periods. It also returns the snapshots that it has passed and that begin no period.
+func (s *Store) extendToPeriods(
+	snaps []dataFile, oldest, keep int, p Period,
+) (_ int, between []dataFile) {
+	starts := []int{0}
+	for i := 1; i < len(snaps); i++ {
+		if !s.isWithinPeriod(snaps[starts[len(starts)-1]].zxid, snaps[i].zxid, p) {
+			starts = append(starts, i)
+		}
+	}
+	first := min(oldest, starts[max(0, len(starts)-keep)])
+	for i := first; i < oldest; i++ {
+		if !slices.Contains(starts, i) {
+			between = append(between, snaps[i])
+		}
+	}
+	return first, between
+}
+
+// isWithinPeriod reports whether the logs lead from one zxid to another without a gap, and in less
+// than a period.
+func (s *Store) isWithinPeriod(from, to proto.Zxid, p Period) bool {
+	if from.Epoch() == to.Epoch() && int64(to-from) >= int64(p.Txns) {
+		return false // without reading
+	}
+	return s.CursorAfter(from).Read(to, func(txn []byte) error {
+		p.Txns, p.Bytes = p.Txns-1, p.Bytes-int64(len(txn))
+		if p.Txns <= 0 || p.Bytes <= 0 {
+			return io.EOF
+		}
+		return nil
+	}) == nil
 }
 
 // RetainedLogBytes returns about how many bytes of logs [Store.Purge] would keep. With keep 0, it
