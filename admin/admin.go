@@ -42,6 +42,7 @@ type Options struct {
 	CommandURL  string        // admin.commandURL; "/commands" if empty
 	IdleTimeout time.Duration // admin.idleTimeout, between two requests of a connection
 	Pprof       bool          // zebu.pprof: serve Go's profiles under /debug/pprof/
+	ExportJVM   bool          // as in [MetricsOptions]
 	// Names are the host names of this server. A request with an Origin header can change
 	// something only if its page comes from this server: from one of these names, an IP address or
 	// localhost.
@@ -97,6 +98,9 @@ func Handler(o Options) http.Handler {
 	addConsole(mux, o)
 	addProfiles(mux, o)
 	addRoster(mux, o)
+	if o.CommandURL != metricsPath {
+		addMetrics(mux, MetricsOptions{Report: o.Report, ExportJVM: o.ExportJVM})
+	}
 	return mux
 }
 

@@ -61,18 +61,25 @@ func MetricsWriter(o MetricsOptions) func(io.Writer) error {
 
 // MetricsHandler returns the handler of the Prometheus endpoint, which serves /metrics.
 func MetricsHandler(o MetricsOptions) http.Handler {
+	mux := http.NewServeMux()
+	addMetrics(mux, o)
+	return mux
+}
+
+const metricsPath = "/metrics"
+
+// addMetrics serves the metrics to anyone, like the command mntr.
+func addMetrics(mux *http.ServeMux, o MetricsOptions) {
 	reg := o.registry(&collector{report: o.Report})
 	scrape := promhttp.HandlerFor(reg, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,
 		MaxRequestsInFlight: maxConcurrent,
 		Timeout:             answerTimeout,
 	})
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET "+metricsPath, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * answerTimeout))
 		scrape.ServeHTTP(w, r)
 	})
-	return mux
 }
 
 // collector converts a report to Prometheus metrics. The names are those of ZooKeeper without a

@@ -89,3 +89,12 @@ func TestPrometheusText(t *testing.T) {
 	code, _, _ = ask(t, h, http.MethodPost, "/metrics", "", "")
 	assert.Equal(t, 405, code, "POST")
 }
+
+func TestAdminServerHasMetrics(t *testing.T) {
+	o := Options{Report: statustest.New().Report(), ExportJVM: true}
+	body := get(t, Handler(o), "/metrics")
+	assert.Contains(t, body, "\nzebu_serving 1\n")
+	assert.Contains(t, body, "\ngo_goroutines ")
+	o.CommandURL = "/metrics"
+	assert.Contains(t, get(t, Handler(o), "/metrics"), "/metrics/ruok", "the commands have that path")
+}

@@ -122,7 +122,7 @@ func (l *loader) checkHostNames() {
 func (l *loader) checkDiscoveryAccess() {
 	c := l.c
 	// A plain port on loopback, as for probes, does not serve the machines that discovery serves.
-	onlyProbes := c.Client.Addr.isLoopback() && !c.Discovery.address.isLoopback()
+	onlyProbes := c.Client.Addr.IsLoopback() && !c.Discovery.address.IsLoopback()
 	onlySecure := c.Client.SecureAddr.IsSet() && (!c.Client.Addr.IsSet() || onlyProbes)
 	needsCertificate := onlySecure && c.SSL.ClientAuth == certs.Need
 	needsScheme := c.Auth.Enforce && !slices.Contains(c.Auth.EnforceSchemes, "ip")
@@ -140,6 +140,7 @@ func (l *loader) checkDiscoveryAccess() {
 	}
 }
 
-func (h HostPort) isLoopback() bool {
+// IsLoopback reports whether other hosts cannot reach the address.
+func (h HostPort) IsLoopback() bool {
 	return h.Host == "localhost" || h.Host == "::1" || strings.HasPrefix(h.Host, "127.")
 }

@@ -98,10 +98,14 @@ var rows = []Row{
 	},
 	{
 		Key:     "metricsProvider.className",
-		Problem: "metricsProvider.className is not the Prometheus provider",
+		Problem: "metricsProvider.className and the AdminServer serve no metrics to other hosts",
 		Remedy: "Without alerts, a server failure can go unnoticed until a second server fails. " +
-			"See docs/monitoring.md.",
-		fails: func(c *conf.Config) bool { return !c.Metrics.Prometheus && !c.Etcd.Member },
+			"Let Prometheus scrape /metrics on either port; see docs/monitoring.md.",
+		fails: func(c *conf.Config) bool {
+			onAdmin := c.Admin.Enabled && !c.Admin.Addr.IsLoopback()
+			onOwnPort := c.Metrics.Prometheus && !c.Metrics.Addr.IsLoopback()
+			return !onAdmin && !onOwnPort && !c.Etcd.Member
+		},
 	},
 }
 

@@ -12,21 +12,26 @@ import (
 )
 
 func TestUnfit(t *testing.T) {
-	const fit = "clientPort=2181\ndataDir=/tmpdata\nautopurge.purgeInterval=1\n" +
-		"metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
+	const fit = "clientPort=2181\ndataDir=/tmpdata\nautopurge.purgeInterval=1\n"
+	const noAdmin, metrics = "admin.enableServer=false\n", "metricsProvider.className"
+	const provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
 	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 	for lines, want := range map[string]string{
-		"":                                   "",
-		"forceSync=no\nskipACL=yes":          "forceSync,skipACL",
-		"zebu.admin.superOnly=false":         SuperOnlyKey,
-		"zebu.session.derivedPasswords=true": "zebu.session.derivedPasswords",
-		"dataDir=/tmp/zookeeper":             "dataDir",
-		"dataLogDir=/data/../dev/shm":        "dataLogDir",
-		"autopurge.purgeInterval=0":          "autopurge.purgeInterval",
-		members:                              "db.autocreate",
-		members + "db.autocreate=false":      "",
-		"etcd.clientPort=2379":               CompactionKey,
-		"etcd.clientPort=2379\n" + CompactionKey + "=1h": "",
+		"":                              "",
+		"forceSync=no\nskipACL=yes":     "forceSync,skipACL",
+		noAdmin:                         metrics,
+		"admin.serverAddress=127.0.0.1": metrics,
+		noAdmin + provider:              "",
+		noAdmin + provider + "metricsProvider.httpHost=localhost": metrics,
+		"zebu.admin.superOnly=false":                              SuperOnlyKey,
+		"zebu.session.derivedPasswords=true":                      "zebu.session.derivedPasswords",
+		"dataDir=/tmp/zookeeper":                                  "dataDir",
+		"dataLogDir=/data/../dev/shm":                             "dataLogDir",
+		"autopurge.purgeInterval=0":                               "autopurge.purgeInterval",
+		members:                                                   "db.autocreate",
+		members + "db.autocreate=false":                           "",
+		"etcd.clientPort=2379":                                    CompactionKey,
+		"etcd.clientPort=2379\n" + CompactionKey + "=1h":          "",
 	} {
 		file := filepath.Join(t.TempDir(), "zoo.cfg")
 		require.NoError(t, os.WriteFile(file, []byte(fit+lines), 0o600))

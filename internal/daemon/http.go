@@ -70,6 +70,7 @@ func (d *Daemon) adminOptions(level *zap.AtomicLevel) admin.Options {
 		Log:          d.log,
 		Level:        level,
 		Pprof:        c.Profiling,
+		ExportJVM:    d.cfg.Metrics.ExportJVM,
 		NoSnapshot:   !c.Snapshot,
 		NoRestore:    !c.Restore,
 		RateInterval: rateInterval(c.RateInterval),

@@ -95,7 +95,7 @@ func (s *protectedServer) routes() (routes []httpRoute) {
 	position := s.send(new(net.Dialer).DialContext, asSuper,
 		httpRoute{"GET", "http://" + s.admin + "/zebu/backup/position", ""})
 	token := regexp.MustCompile(`"token":"(\w+)"`).FindStringSubmatch(position)[1]
-	get(s.admin, "/ /console/ /commands /addresses /zebu/events /zebu/traffic "+
+	get(s.admin, "/ /console/ /commands /metrics /addresses /zebu/events /zebu/traffic "+
 		"/zebu/events?kind=session /zebu/backup/position /zebu/backup/snapshot "+
 		"/zebu/backup/log?token="+token+" /debug/pprof/goroutine?debug=2 /commands/log_level")
 	get(s.metrics, "/metrics")

@@ -28,7 +28,7 @@ var routes = map[string]string{
 	`admin pprofPath + "/"`:                   "the guard",
 	`admin consolePath + "/"`:                 "see internal/console",
 	`admin "GET /{$}"`:                        "everybody: a redirection",
-	`admin "GET /metrics"`:                    "everybody: metrics",
+	`admin "GET " + metricsPath`:              "everybody: metrics",
 	`internal/console "GET /{file...}"`:       "everybody: static files",
 	`internal/console "POST /api/" + name`:    "the guard, with the access of each call",
 	`gateway "/v3/"`:                          "etcd's clients: this is their port",
