@@ -95,7 +95,7 @@ func (j *job) newExamination(zk *process) (_ *examination, err error) {
 	if e.cfg, err = e.load(); err != nil {
 		return nil, err
 	}
-	e.Dirs = dataDirs(e.cfg)
+	e.Dirs, e.RanWithoutProvider = dataDirs(e.cfg), !e.cfg.Metrics.Prometheus
 	return e, nil
 }
 

@@ -289,6 +289,9 @@ func (j *job) checkUndo(ctx context.Context, p *plan) (zebuServes bool, _ error)
 	if err := p.checkDataForZooKeeper(); err != nil {
 		return false, err
 	}
+	if err := p.checkSettingsForZooKeeper(); err != nil {
+		return false, err
+	}
 	old, oldErr := j.show(ctx, p.OldUnit)
 	own, ownErr := j.show(ctx, p.NewUnit)
 	m, c, err := j.askMembers(ctx, p)

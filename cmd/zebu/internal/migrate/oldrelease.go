@@ -173,6 +173,10 @@ func (p *plan) rollbackNotes() (notes []string) {
 				notes = append(notes, s.String())
 			}
 		}
+		if p.loadsProvider(c) {
+			notes = append(notes, providerKey+needsProvider+
+				". Remove it, unless this ZooKeeper has run with it")
+		}
 		snapshots, logs := dataFiles(c.DataDir, "snapshot."), dataFiles(c.DataLogDir, "log.")
 		if dump.HasSecretPasswords(snapshots, logs) {
 			notes = append(notes, passwordsNote)

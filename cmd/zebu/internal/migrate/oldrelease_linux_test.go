@@ -107,6 +107,9 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		{"3.5.9-amzn-1", "/zoo.cfg", "multiAddress.enabled=true\n", "check that this one does"},
 		{"3.9.5", "/zoo.cfg", "server.4=127.0.0.4:1:2:observer;3;4\n", "secure client address"},
 		{"3.5.9", "/data/version-2/snapshot.5.gz", "", "cannot read the compressed"},
+		{"3.8.0", "/zoo.cfg", provider, "builds lack: remove it"},
+		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\n", "needs serverCnxnFactory="},
+		{"3.8.0", "/zoo.cfg", "ssl.trustStore.location=/\n", "ssl.trustStore.location is a directory"},
 	} {
 		m := newSimulated(t)
 		m.version = tt.version
@@ -114,6 +117,24 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		m.append(tt.file, tt.text)
 		m.expect(undo, tt.want)
 		m.requireOnly(zebu)
+	}
+}
+
+const provider = providerKey + "=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
+
+func TestUndoAcceptsSettingsThatZooKeeperCanStartWith(t *testing.T) {
+	for _, tt := range []struct{ version, before, after, want string }{
+		{"3.8.0", provider, "", "unless this ZooKeeper has run with it"},
+		{"3.5.9", "", provider, ""},
+		{"3.8.0", "", "secureClientPort=2281\nserverCnxnFactory=" + nettyFactory + "\n", ""},
+	} {
+		m := newSimulated(t)
+		m.version = tt.version
+		m.process.ports = append(m.process.ports, 7000)
+		m.append("/zoo.cfg", tt.before)
+		m.expect(Options{}, "zebu is serving")
+		m.append("/zoo.cfg", tt.after)
+		m.expect(undo, tt.want, "ZooKeeper is serving")
 	}
 }
 

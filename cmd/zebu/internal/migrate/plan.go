@@ -47,6 +47,9 @@ type plan struct {
 	Version       string // ZooKeeper's; plans of 0.4.0 and earlier have none
 	IsVendorBuild bool   // plans of 0.6.0 and earlier do not say
 	LacksSnapshot bool   // zebu has not started yet, and will find only logs
+	// RanWithoutProvider says that ZooKeeper did not load the Prometheus provider, so it may lack
+	// it. Plans of 0.9.0 and earlier do not say.
+	RanWithoutProvider bool
 
 	OldUnit     string // "" if ZooKeeper has no unit of its own
 	NewUnit     string // the one that runs zebu; only in a plan of 0.3.0 is it not OldUnit
