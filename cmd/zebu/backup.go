@@ -88,6 +88,11 @@ func newBackupCommand() *cobra.Command {
 				case upload.Store != nil:
 					return upload.Run(ctx, &job, out)
 				}
+				stop, err := backups.ServeMetrics(upload.MetricsAddr, job.Newest)
+				if err != nil {
+					return err
+				}
+				defer stop()
 				return backups.Save(ctx, &job, out)
 			})
 		},

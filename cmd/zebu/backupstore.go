@@ -49,19 +49,20 @@ func (f *uploadFlags) add(cmd *cobra.Command) {
 	flags.StringArrayVar(&f.options.Recipients, "encrypt-to", nil,
 		"encrypt uploads to this age public `KEY`; repeatable")
 	flags.StringVar(&f.MetricsAddr, "metrics", "",
-		"with --follow: expose the last upload time to Prometheus at `HOST:PORT`")
+		"with --follow: expose the time of the newest backup to Prometheus at `HOST:PORT`")
 	addStoreFlags(cmd, &f.options)
 }
 
 // parse sets f.Store if the job uploads.
 func (f *uploadFlags) parse(job *backup.Job, given func(flag string) bool) (err error) {
 	switch {
+	case given("metrics") && !job.Follow:
+		return errors.New("--metrics needs --follow")
 	case !given("upload"):
 		return refuseFlags(given, "needs --upload",
-			"upload-every", "encrypt-to", "metrics", "s3-endpoint", "s3-cloud-role",
-			"s3-virtual-hosted")
+			"upload-every", "encrypt-to", "s3-endpoint", "s3-cloud-role", "s3-virtual-hosted")
 	case !job.Follow:
-		err = refuseFlags(given, "needs --follow", "upload-every", "metrics")
+		err = refuseFlags(given, "needs --follow", "upload-every")
 	case f.Interval < time.Second:
 		err = errors.New("--upload-every: expected 1s or more")
 	case job.Keep == 1:

@@ -72,6 +72,14 @@ func awaitUploaded(n *node, metrics string) {
 	})
 }
 
+func TestMetricWithoutAnUpload(t *testing.T) {
+	t.Parallel()
+	n, metrics := startNode(t), loopback(peertest.FreePort(t))
+	zebu(t, 2, "needs --follow", "backup", n.admin, t.TempDir(), "--metrics", metrics)
+	follow(t, n.admin, t.TempDir(), "--metrics", metrics)
+	awaitUploaded(n, metrics)
+}
+
 func TestUploadOutlivesAllMachines(t *testing.T) {
 	t.Parallel()
 	s, n, metrics := newStore(t), startNode(t), loopback(peertest.FreePort(t))

@@ -53,6 +53,8 @@ type Client struct {
 	servers []string // URLs without a path
 }
 
+func (c *Client) hasCredentials() bool { return c.header.Get("Authorization") != "" }
+
 func (c *Client) knownServers() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

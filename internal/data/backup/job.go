@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"zebu/internal/sys/sleep"
@@ -56,7 +57,13 @@ type Job struct {
 	badCopy error         // the last result of CheckCopy
 	started bool          // a server has sent a snapshot or continued the log
 	warning string        // the last warning, which is not repeated until the log continues
+
+	newest atomic.Int64 // see [Job.Newest], in seconds
 }
+
+// Newest returns the time of the last state that this run has made durable, or the start of 1970.
+// It may be called while the job runs.
+func (j *Job) Newest() time.Time { return time.Unix(j.newest.Load(), 0) }
 
 // Run takes a snapshot, or follows the log. It returns the newest backup.
 func (j *Job) Run(ctx context.Context) (*Backup, error) {
@@ -157,7 +164,9 @@ func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) 
 		return nil, err
 	}
 	list, err := s.serving(b)
-	if err == nil && s.failures != nil && !j.started {
+	// The local socket needs no credentials, and one server is enough for a single backup.
+	isExpected := !j.Follow && s.onlyDenied && !j.Client.hasCredentials()
+	if err == nil && s.failures != nil && !j.started && !isExpected {
 		j.warn(fmt.Errorf("using the other servers: %w", s.failures))
 	}
 	if err != nil && !j.Follow {
@@ -275,6 +284,7 @@ func (j *Job) requestLog(
 	err := j.Client.do(ctx, q, func(r *frameReader) error {
 		return b.receiveLog(r, func() bool {
 			j.stalled, j.timeout = "", 0
+			j.newest.Store(b.Last.Time.Unix())
 			return more()
 		})
 	})

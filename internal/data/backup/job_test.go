@@ -182,3 +182,36 @@ func TestUnverifiedContinuityIsReported(t *testing.T) {
 		assert.Equal(t, want, b.Unverified)
 	}
 }
+
+// withDenial is a [matchServer], except that the host b denies access.
+type withDenial struct{ matchServer }
+
+func (m withDenial) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Hostname() == "b" {
+		return nil, ErrDenied
+	}
+	if req.URL.Hostname() == "down" {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return m.matchServer.RoundTrip(req)
+}
+
+func TestDenialWithoutCredentialsIsNoWarning(t *testing.T) {
+	for _, c := range []struct {
+		other, credentials string
+		follow, warns      bool
+	}{
+		{other: "b"},
+		{other: "b", credentials: "digest super:wrong", warns: true},
+		{other: "b", follow: true, warns: true},
+		{other: "down", warns: true},
+	} {
+		job, warned := idleJob(t, withDenial{matchServer(Same)}), false
+		job.Client.addServer("test://" + c.other)
+		job.Client.header.Set("Authorization", c.credentials)
+		job.Follow, job.Warn = c.follow, func(error) { warned = true }
+		_, err := job.servers(t.Context(), nil)
+		require.NoError(t, err)
+		assert.Equal(t, c.warns, warned, "%+v", c)
+	}
+}

@@ -31,9 +31,10 @@ type serverPosition struct {
 
 // positions has the positions of the servers of an ensemble.
 type positions struct {
-	answers  []serverPosition // highest zxid first; with equal zxids, the leader is last
-	failures error            // why the other servers have not answered
-	silent   []string         // those of them that have timed out
+	answers    []serverPosition // highest zxid first; with equal zxids, the leader is last
+	failures   error            // why the other servers have not answered
+	silent     []string         // those of them that have timed out
+	onlyDenied bool             // all of them have denied access
 }
 
 // askAll returns a position or an error for each server. With follow, an unresponsive server delays
@@ -92,8 +93,9 @@ func (c *Client) queryPositions(ctx context.Context, b *Backup, follow bool) (*p
 		return nil, err
 	}
 	answers = slices.DeleteFunc(answers, func(a serverPosition) bool { return a.url == "" })
-	s := &positions{answers: answers, failures: joinFailures(errs)}
+	s := &positions{answers: answers, failures: joinFailures(errs), onlyDenied: true}
 	for i, err := range errs {
+		s.onlyDenied = s.onlyDenied && (err == nil || errors.Is(err, ErrDenied))
 		if errors.Is(err, errSilent) {
 			s.silent = append(s.silent, servers[i])
 		}

@@ -54,13 +54,11 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 	if !job.Follow {
 		return flushAfter(ctx, Save(ctx, job, out), uploader)
 	}
-	if u.MetricsAddr != "" {
-		stop, err := serveMetrics(u.MetricsAddr, uploader)
-		if err != nil {
-			return fmt.Errorf("--metrics: %w", err)
-		}
-		defer stop()
+	stopMetrics, err := ServeMetrics(u.MetricsAddr, uploader.Newest)
+	if err != nil {
+		return err
 	}
+	defer stopMetrics()
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	catchingUp, caughtUp := context.WithCancel(following)
@@ -71,7 +69,7 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 		return uploader.CheckCopy(b)
 	}
 	job.Locked = func() { wg.Go(func() { uploader.Follow(following, u.Interval) }) }
-	err := Save(ctx, job, out)
+	err = Save(ctx, job, out)
 	stop()
 	wg.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastUploadTimeout)
@@ -89,16 +87,22 @@ func flushAfter(ctx context.Context, jobErr error, uploader *remote.Uploader) er
 	return jobErr
 }
 
-func serveMetrics(addr string, uploader *remote.Uploader) (stop func(), err error) {
+// ServeMetrics serves the time of the newest restorable state to Prometheus, unless addr is "". The
+// metric has the same name without an upload, so that one alert covers both.
+func ServeMetrics(addr string, newest func() time.Time) (stop func(), err error) {
+	if addr == "" {
+		return func() {}, nil
+	}
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--metrics: %w", err)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "zebu_backup_uploaded_timestamp_seconds",
-		Help: "Timestamp of the latest state that can be restored from the store, or 0.",
-	}, func() float64 { return float64(uploader.Newest().Unix()) }))
+		Help: "Timestamp of the latest state that can be restored from the store, or without " +
+			"--upload from the directory, or 0.",
+	}, func() float64 { return float64(newest().Unix()) }))
 	limits := httpserver.Limits{HeaderTimeout: 10 * time.Second, RequestTimeout: 10 * time.Second}
 	server := httpserver.New(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil, limits)
 	const maxConnections = 16 // strangers must not use up the job's file descriptors
