@@ -161,6 +161,18 @@ func Owner(dir string) (fs.FileInfo, error) {
 	return info, nil
 }
 
+// NewDirsOfRoot returns the data directories that have no data and belong to root, like the mount
+// point of a new disk. [Empty] cannot learn the server's user from these.
+func NewDirsOfRoot(cfg *conf.Config) (dirs []string) {
+	for _, dir := range slices.Compact([]string{cfg.DataDir, cfg.DataLogDir}) {
+		names, _ := vfs.OS.ReadDir(datadir.VersionDir(dir))
+		if owner, err := Owner(dir); err == nil && belongsToRoot(owner) && len(names) == 0 {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
 // lock takes the server's locks. The caller must call unlock, also after an error.
 func (e *emptying) lock() error {
 	for _, dir := range e.dirs {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
 	"zebu/internal/incident"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
@@ -151,4 +152,15 @@ func TestRootCopiesNoPrivateFile(t *testing.T) {
 		m.requireRefusal(vfs.ErrForeignLink.Error(), command)
 		require.NoError(t, os.Remove(link))
 	}
+}
+
+func TestNewDirsOfRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	cfg := &conf.Config{DataDir: t.TempDir(), DataLogDir: t.TempDir()}
+	assert.Equal(t, []string{cfg.DataDir, cfg.DataLogDir}, NewDirsOfRoot(cfg))
+	require.NoError(t, os.Chown(cfg.DataDir, 1, 1))
+	require.NoError(t, os.MkdirAll(cfg.DataLogDir+"/version-2/etcd", 0o700))
+	assert.Empty(t, NewDirsOfRoot(cfg))
 }

@@ -10,6 +10,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
 	"zebu/internal/incident"
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/proto"
 	"zebu/quorum"
@@ -47,6 +48,8 @@ type report struct {
 	// StartAtOnce says that the ensemble has no quorum until the member is started.
 	StartAtOnce bool   `json:"startAtOnce"`
 	NextStep    string `json:"nextStep"`
+	// DirsOfRoot need another owner, unless the server runs as root.
+	DirsOfRoot []string `json:"dirsOfRoot,omitempty"`
 
 	configFile string // names the new configuration in the text
 }
@@ -93,6 +96,10 @@ func (r *report) print(out ui.Results) error {
 			role = "an observer"
 		}
 		say("It has been added to the ensemble as %s.", "It would be added to the ensemble as %s.", role)
+	}
+	for _, dir := range r.DirsOfRoot {
+		fmt.Fprintf(&b, "%[1]s belongs to root. Unless the server runs as root, run 'chown -R USER: "+
+			"%[1]s' before you start it.\n", terminal.ShellWord(dir))
 	}
 	switch {
 	case r.DryRun && r.Membership == missing:

@@ -98,6 +98,7 @@ func (m *member) rejoinStopped(ctx context.Context) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	m.report.DirsOfRoot = survivor.NewDirsOfRoot(m.cfg)
 	if m.report.OldFiles, err = survivor.Empty(m.cfg, o); err != nil {
 		return err
 	}
