@@ -74,3 +74,10 @@ func TestFileSystemWithoutLocks(t *testing.T) {
 	assert.NoError(t, CheckUnlocked(name))
 	assert.NoError(t, lock.Close())
 }
+
+func TestHeldLockOnSMB(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "lock")
+	require.NoError(t, os.WriteFile(name, nil, 0o600))
+	failCalls(t, unix.EACCES, unix.SYS_FLOCK)
+	assert.ErrorIs(t, CheckUnlocked(name), ErrLocked)
+}

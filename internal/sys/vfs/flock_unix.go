@@ -13,7 +13,7 @@ const sharedLock, exclusiveLock = unix.LOCK_SH, unix.LOCK_EX
 
 func flock(f *os.File, mode int) error {
 	err := retry(func() error { return unix.Flock(int(f.Fd()), mode|unix.LOCK_NB) })
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	if errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.EACCES) { // the latter on SMB
 		return ErrLocked
 	}
 	return os.NewSyscallError("flock", err)
