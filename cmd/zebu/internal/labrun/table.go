@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/lab"
 	"zebu/lab/report"
@@ -17,7 +18,8 @@ func printTable(out io.Writer, sc *lab.Scenario, series []lab.Series) error {
 	if n := series[0].Seeds; n > 1 {
 		seeds = fmt.Sprintf("%d seeds: median (99th percentile)", n)
 	}
-	fmt.Fprintf(out, "%s: %s\n%d servers, %s\n", sc.Name, sc.Title, sc.Servers, seeds)
+	fmt.Fprintf(out, "%s: %s\n%d servers, %s\n", terminal.Line(sc.Name), terminal.Line(sc.Title),
+		sc.Servers, seeds)
 	printSummary(out, series)
 	titles := []string{" "}
 	for i := range series {
