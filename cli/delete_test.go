@@ -110,3 +110,14 @@ func TestDeleteAllDeletesAChroot(t *testing.T) {
 	assert.Zero(t, run(t, Options{Server: o.Server + "/app"}, "deleteall /").code)
 	assert.Equal(t, "[zookeeper]\n", run(t, o, "ls /").out)
 }
+
+func TestDeleteAllSyncsBeforeItCallsATreeMissing(t *testing.T) {
+	o := startWithTree(t)
+	lagging := intercepted(t, o, func(op proto.OpCode, _ int) bool {
+		if op == proto.OpSync {
+			assert.Zero(t, run(t, o, "create /new").code)
+		}
+		return true
+	})
+	assert.Zero(t, run(t, lagging, "deleteall /new").code)
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
+	"zebu/proto"
 )
 
 // The identities of the credentials app:old and app:new.
@@ -52,6 +53,8 @@ func TestEditACL(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, c.want, aclText(aclEdit{add: add, remove: remove}.apply(client.OpenACL())))
 	}
+	noPerms := []proto.ACL{{ID: proto.ID{Scheme: "ip", ID: "::1"}}}
+	assert.Equal(t, noPerms, aclEdit{remove: client.OpenACL()}.apply(noPerms))
 }
 
 func TestSetACLChecksBeforeItsFirstChange(t *testing.T) {
@@ -88,6 +91,8 @@ func TestSetACLBesideOtherClients(t *testing.T) {
 	assert.Equal(t, "/app/a/x world:anyone:ra\n", run(t, o, "getAcl -R /app/a/x").out)
 	got = run(t, beforeFirstWrite(t, o, "delete /app/a/x"), add)
 	assert.Zero(t, got.code, got.err)
+	got = run(t, beforeFirstWrite(t, o, "delete /app/b"), "setAcl /app/b --add ip:10.0.0.1:r")
+	assert.Equal(t, ExitNoNode, got.code)
 }
 
 func TestSetACLChangesWhatItMay(t *testing.T) {

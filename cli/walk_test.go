@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
 )
 
 // A read takes one second of virtual time, so the duration is the number of round trips.
@@ -42,6 +45,34 @@ func TestWalkReadsAheadAcrossDirectories(t *testing.T) {
 		assert.True(t, slices.IsSorted(paths))
 		assert.Len(t, slices.Compact(paths), nodes)
 	})
+}
+
+func TestWalkSkipsNodesThatAreDeletedMeanwhile(t *testing.T) {
+	var names, paths []string
+	for i := range concurrency {
+		names = append(names, fmt.Sprintf("%04d", i))
+	}
+	w := walker{
+		read: func(_ context.Context, n *node) error {
+			if n.depth < 2 {
+				n.children = names[:4]
+			}
+			if n.depth == 0 {
+				n.children = names
+			}
+			if n.depth == 1 && n.path != "/0000" && n.path < "/0150" {
+				return proto.ErrNoNode
+			}
+			return nil
+		},
+		visit: func(n *node) error {
+			paths = append(paths, n.path)
+			return nil
+		},
+	}
+	require.NoError(t, w.run(t.Context(), "/"))
+	assert.True(t, slices.IsSorted(paths))
+	assert.Len(t, paths, 1+(1+concurrency-150)*5)
 }
 
 func TestWalksSkipProtectedNodes(t *testing.T) {
