@@ -87,12 +87,9 @@ func newBackupCommand() *cobra.Command {
 					return backups.Plan(ctx, &job, out)
 				case upload.Store != nil:
 					return upload.Run(ctx, &job, out)
+				case upload.MetricsAddr != "":
+					return backups.SaveWithMetrics(ctx, &job, out, upload.MetricsAddr)
 				}
-				stop, err := backups.ServeMetrics(upload.MetricsAddr, job.Newest)
-				if err != nil {
-					return err
-				}
-				defer stop()
 				return backups.Save(ctx, &job, out)
 			})
 		},

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"zebu/internal/sys/sleep"
@@ -29,7 +28,8 @@ const gapTimeout = 10 * time.Second
 // sends a position four times per second.
 const logTimeout = 2 * time.Second
 
-// Job writes backups to a directory. All its callbacks except Locked and CheckCopy must be set.
+// Job writes backups to a directory. All its callbacks except Locked, CheckCopy and Durable must
+// be set.
 type Job struct {
 	Client *Client
 	Path   string
@@ -47,6 +47,8 @@ type Job struct {
 	Warn      func(error)                    // the job continues after this error
 	// CheckCopy is called after LogSynced. An error makes the job start a new backup.
 	CheckCopy func(*Backup) error
+	// Durable gets the time of the newest state in the directory, also during a snapshot.
+	Durable func(time.Time)
 
 	dir     *Dir
 	current *Backup       // the backup whose log can be continued, or nil
@@ -57,13 +59,7 @@ type Job struct {
 	badCopy error         // the last result of CheckCopy
 	started bool          // a server has sent a snapshot or continued the log
 	warning string        // the last warning, which is not repeated until the log continues
-
-	newest atomic.Int64 // see [Job.Newest], in seconds
 }
-
-// Newest returns the time of the last state that this run has made durable, or the start of 1970.
-// It may be called while the job runs.
-func (j *Job) Newest() time.Time { return time.Unix(j.newest.Load(), 0) }
 
 // Run takes a snapshot, or follows the log. It returns the newest backup.
 func (j *Job) Run(ctx context.Context) (*Backup, error) {
@@ -284,7 +280,9 @@ func (j *Job) requestLog(
 	err := j.Client.do(ctx, q, func(r *frameReader) error {
 		return b.receiveLog(r, func() bool {
 			j.stalled, j.timeout = "", 0
-			j.newest.Store(b.Last.Time.Unix())
+			if j.Durable != nil {
+				j.Durable(b.Last.Time)
+			}
 			return more()
 		})
 	})

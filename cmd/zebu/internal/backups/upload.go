@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,11 +55,13 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 	if !job.Follow {
 		return flushAfter(ctx, Save(ctx, job, out), uploader)
 	}
-	stopMetrics, err := ServeMetrics(u.MetricsAddr, uploader.Newest)
-	if err != nil {
-		return err
+	if u.MetricsAddr != "" {
+		stop, err := serveMetrics(u.MetricsAddr, func() int64 { return uploader.Newest().Unix() })
+		if err != nil {
+			return err
+		}
+		defer stop()
 	}
-	defer stopMetrics()
 	following, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	catchingUp, caughtUp := context.WithCancel(following)
@@ -69,7 +72,7 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 		return uploader.CheckCopy(b)
 	}
 	job.Locked = func() { wg.Go(func() { uploader.Follow(following, u.Interval) }) }
-	err = Save(ctx, job, out)
+	err := Save(ctx, job, out)
 	stop()
 	wg.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastUploadTimeout)
@@ -87,12 +90,20 @@ func flushAfter(ctx context.Context, jobErr error, uploader *remote.Uploader) er
 	return jobErr
 }
 
-// ServeMetrics serves the time of the newest restorable state to Prometheus, unless addr is "". The
-// metric has the same name without an upload, so that one alert covers both.
-func ServeMetrics(addr string, newest func() time.Time) (stop func(), err error) {
-	if addr == "" {
-		return func() {}, nil
+// SaveWithMetrics is [Save] with the metric of an upload, so that one alert covers both.
+func SaveWithMetrics(ctx context.Context, job *backup.Job, out *Output, addr string) error {
+	var newest atomic.Int64
+	job.Durable = func(t time.Time) { newest.Store(t.Unix()) }
+	stop, err := serveMetrics(addr, newest.Load)
+	if err != nil {
+		return err
 	}
+	defer stop()
+	return Save(ctx, job, out)
+}
+
+// serveMetrics serves the Unix time of the newest restorable state to Prometheus.
+func serveMetrics(addr string, newest func() int64) (stop func(), err error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("--metrics: %w", err)
@@ -102,7 +113,7 @@ func ServeMetrics(addr string, newest func() time.Time) (stop func(), err error)
 		Name: "zebu_backup_uploaded_timestamp_seconds",
 		Help: "Timestamp of the latest state that can be restored from the store, or without " +
 			"--upload from the directory, or 0.",
-	}, func() float64 { return float64(newest().Unix()) }))
+	}, func() float64 { return float64(newest()) }))
 	limits := httpserver.Limits{HeaderTimeout: 10 * time.Second, RequestTimeout: 10 * time.Second}
 	server := httpserver.New(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil, limits)
 	const maxConnections = 16 // strangers must not use up the job's file descriptors
