@@ -16,6 +16,9 @@ type changeQueue struct {
 	oldestTaken time.Time            // time of the oldest change that is being copied; zero if none
 	// taken is the number of changes that are being copied.
 	taken int
+	// missedSince is the time from which events may have been missed, and lostSince the time from
+	// which the source has not responded. Otherwise they are zero.
+	missedSince, lostSince time.Time
 }
 
 func newChangeQueue() *changeQueue {
@@ -31,12 +34,30 @@ func (q *changeQueue) add(path string) {
 	q.signal()
 }
 
-// resync requests a comparison of the whole tree, because events may have been missed.
-func (q *changeQueue) resync() {
+// resync requests a comparison of the whole tree. If events may have been missed, since says from
+// when on. Otherwise it is zero.
+func (q *changeQueue) resync(since time.Time) {
 	q.mu.Lock()
-	q.all = true
+	q.all, q.missedSince = true, earlier(q.missedSince, since)
 	q.mu.Unlock()
 	q.signal()
+}
+
+// setLost sets lostSince, and reports whether the source has just been lost or has come back.
+func (q *changeQueue) setLost(since time.Time) (changed bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	changed = q.lostSince.IsZero() != since.IsZero()
+	q.lostSince = since
+	return changed
+}
+
+// earlier returns the earlier time, unless that is zero.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
+		return b
+	}
+	return a
 }
 
 func (q *changeQueue) signal() {
@@ -51,12 +72,10 @@ func (q *changeQueue) signal() {
 func (q *changeQueue) take() (paths []string, all bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.oldestTaken, q.taken = time.Time{}, len(q.dirty)
+	q.oldestTaken, q.taken, q.missedSince = q.missedSince, len(q.dirty), time.Time{}
 	for p, t := range q.dirty {
 		paths = append(paths, p)
-		if q.oldestTaken.IsZero() || t.Before(q.oldestTaken) {
-			q.oldestTaken = t
-		}
+		q.oldestTaken = earlier(q.oldestTaken, t)
 	}
 	q.dirty = map[string]time.Time{}
 	all, q.all = q.all, false
@@ -70,18 +89,17 @@ func (q *changeQueue) markCopied() {
 	q.mu.Unlock()
 }
 
-// backlog returns the number of pending changes and the age of the oldest.
-func (q *changeQueue) backlog() (pending int, lag time.Duration) {
+// backlog returns the number of pending changes, for how long the destination may have been
+// behind, and whether the source is lost.
+func (q *changeQueue) backlog() (pending int, lag time.Duration, lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	oldest := q.oldestTaken
+	oldest := earlier(q.oldestTaken, earlier(q.missedSince, q.lostSince))
 	for _, t := range q.dirty {
-		if oldest.IsZero() || t.Before(oldest) {
-			oldest = t
-		}
+		oldest = earlier(oldest, t)
 	}
 	if !oldest.IsZero() {
 		lag = time.Since(oldest)
 	}
-	return q.taken + len(q.dirty), lag
+	return q.taken + len(q.dirty), lag, !q.lostSince.IsZero()
 }

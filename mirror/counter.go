@@ -37,8 +37,11 @@ const (
 	// that costs little. A higher number must be below the source's counter. Otherwise it is
 	// something else, such as a time.
 	smallNumber = 100_000
+	// firstTime takes the place of the source's counter if that is unknown, as for etcd and old
+	// exports. It is the first Unix time with ten digits.
+	firstTime = 1_000_000_000
 	// counterRequests is the number of transactions in flight that advance one counter, and also
-	// the number of counters that are advanced at the same time.
+	// the number of counters that are advanced by many steps at the same time.
 	counterRequests = 4
 )
 
@@ -63,7 +66,11 @@ func sequenceNumber(path string) (n int32, ok bool) {
 
 // recordSequential records the number of a node that is copied, if it has one.
 func (m *Mirror) recordSequential(path string) {
-	m.recordNumber(m.o.Source.abs(path), m.o.Destination.abs(path))
+	src := m.o.Source.abs(path)
+	if path == "/" && m.collected != nil {
+		src = "/../" // a Tree does not have the parent of its root
+	}
+	m.recordNumber(src, m.o.Destination.abs(path))
 }
 
 // recordNumber is like recordSequential for the absolute paths at both ends.
@@ -93,10 +100,11 @@ func (m *Mirror) recordOmitted(path string) {
 // recordDeletions records the counter of a node that has had more children than it has now.
 func (m *Mirror) recordDeletions(v *visit) {
 	p, created := m.atBothEnds(v.path), int(v.src.counter)
-	if p.src == "/" {
+	if p.src == "/" && m.collected == nil {
 		created++ // the counter does not include /zookeeper
 	}
-	if created > len(v.src.children) {
+	isBehind := v.dst == nil || v.dst.counter < v.src.counter
+	if isBehind && created > len(v.src.children) {
 		m.recordCounter(p)
 	}
 }
@@ -106,10 +114,10 @@ func (m *Mirror) atBothEnds(path string) parents {
 }
 
 func (m *Mirror) advancesCounters() bool {
-	return !m.verify && !m.o.Destination.Etcd && m.o.CounterSteps >= 0
+	return !m.o.Destination.Etcd && m.o.CounterSteps >= 0
 }
 
-// advanceCounters advances the recorded counters of the destination.
+// advanceCounters advances the recorded counters of the destination, or only compares them.
 func (m *Mirror) advanceCounters(ctx context.Context) error {
 	defer clear(m.sequential)
 	defer clear(m.planned)
@@ -117,9 +125,9 @@ func (m *Mirror) advanceCounters(ctx context.Context) error {
 		func(a, b parents) int { return cmp.Compare(a.dst, b.dst) })
 	advanced := make([]bool, len(list))
 	// A copy can have many parents whose children were never sequential, so they share one limit.
-	unnamed := semaphore.NewWeighted(int64(m.stepLimit()))
+	unnamed := semaphore.NewWeighted(int64(max(0, m.stepLimit())))
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(counterRequests)
+	group.SetLimit(m.o.Concurrency)
 	for i, p := range list {
 		group.Go(func() (err error) {
 			advanced[i], err = m.advanceCounter(ctx, p, unnamed)
@@ -137,10 +145,13 @@ func (m *Mirror) advanceCounters(ctx context.Context) error {
 	}
 	err := group.Wait()
 	for i, p := range list {
-		if advanced[i] {
+		if advanced[i] && m.verify {
+			m.count.behind.Add(1)
+			m.count.differences.Add(1)
+		} else if advanced[i] {
 			m.count.advanced.Add(1)
 		}
-		if advanced[i] && m.o.DryRun {
+		if advanced[i] && (m.o.DryRun || m.verify) {
 			m.reportStep("counter", m.counterPath(p))
 		}
 	}
@@ -159,6 +170,7 @@ func (m *Mirror) counterPath(p parents) string {
 }
 
 // advanceCounter advances one counter if that is necessary, and reports whether it has done so.
+// In a comparison, it reports whether that would be necessary.
 // unnamed has the steps that a copy may still take beyond the names of the copied children.
 func (m *Mirror) advanceCounter(
 	ctx context.Context, p parents, unnamed *semaphore.Weighted,
@@ -179,15 +191,18 @@ func (m *Mirror) advanceCounter(
 	if err != nil && !errors.Is(err, proto.ErrNoNode) {
 		return false, err
 	}
-	steps := 0
+	steps, bound := 0, max(cmp.Or(limit, firstTime), smallNumber)
 	for _, n := range m.sequential[p] {
-		if n < max(limit, smallNumber) {
+		if n < bound {
 			steps = max(steps, int(n)+1-int(current))
 		}
 	}
 	needed := steps
 	if needsCounter {
 		needed = max(steps, int(limit)-int(current))
+	}
+	if m.verify {
+		return needed > 0, nil
 	}
 	fits := needed <= m.stepLimit()
 	if fits && m.saved == nil {
@@ -210,6 +225,12 @@ func (m *Mirror) stepLimit() int { return cmp.Or(m.o.CounterSteps, DefaultCounte
 func (m *Mirror) takeSteps(ctx context.Context, p parents, steps int) (advanced bool, err error) {
 	if steps == 0 || m.o.DryRun {
 		return steps > 0, nil
+	}
+	if steps > batchOps/counterRequests {
+		if err := m.longAdvances.Acquire(ctx, 1); err != nil {
+			return false, err
+		}
+		defer m.longAdvances.Release(1)
 	}
 	err = m.dst.(*zkStore).advance(ctx, p.dst, steps, &m.count.stepsLeft)
 	if errors.Is(err, proto.ErrNoNode) {

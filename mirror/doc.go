@@ -16,5 +16,8 @@
 // A restore ([OpenRestore]) is a copy whose source is a saved state. It never changes a node that a
 // client has changed since the node was compared.
 //
+// The shell's import and diff ([NewPlan]) are a copy whose source is a [Tree] in memory. They
+// collect all changes before the first is made, and check versions like a restore.
+//
 // This package is a part of the zebu program, and is not meant for other modules.
 package mirror

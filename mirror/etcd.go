@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -36,6 +36,8 @@ type etcdStore struct {
 	c                *clientv3.Client
 	prefix           string
 	reconnectTimeout time.Duration
+	allKeys          bool         // the prefix is empty, and keys need not begin with a slash
+	delivered        atomic.Int64 // the revision up to which the watch has reported all events
 	stop             context.CancelFunc
 	tasks            sync.WaitGroup
 
@@ -94,11 +96,14 @@ func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (
 
 // key returns the key of a path. It returns "" if the path is the root and the prefix is empty;
 // etcd has no empty key.
-func (e *etcdStore) key(path string) string {
-	if path == "/" {
-		return e.prefix
+func (e *etcdStore) key(path string) string { return e.prefix + suffixOf(path) }
+
+// below returns the range of the keys below the root.
+func (e *etcdStore) below() (from, end string) {
+	if e.allKeys {
+		return "\x00", "\x00"
 	}
-	return e.prefix + path
+	return e.prefix + "/", clientv3.GetPrefixRangeEnd(e.prefix + "/")
 }
 
 // do calls f until it succeeds, fails permanently, or the reconnect timeout has passed. All
@@ -147,11 +152,17 @@ func (e *etcdStore) get(
 	if key == "" {
 		key = "\x00"
 	}
+	e.mu.Lock()
+	seen := e.rev
+	e.mu.Unlock()
 	var r *clientv3.GetResponse
 	err := e.do(ctx, func(ctx context.Context) (err error) {
 		r, err = e.c.Get(ctx, key, o...)
 		return err
 	})
+	if err == nil && r.Header.Revision < seen {
+		return nil, ErrWentBack
+	}
 	return r, err
 }
 
@@ -170,8 +181,7 @@ func (e *etcdStore) begin(ctx context.Context) (int, error) {
 			e.index, e.rev = x, rev
 		}
 		e.mu.Unlock()
-		keys, _ := x.counts()
-		return keys, nil
+		return x.count(), nil
 	}
 }
 
@@ -184,11 +194,10 @@ func (e *etcdStore) list(ctx context.Context) (*index, int64, error) {
 		}
 		rev = r.Header.Revision
 		if r.Count > 0 {
-			x.add("")
+			x.add("/")
 		}
 	}
-	from := e.prefix + "/"
-	end := clientv3.GetPrefixRangeEnd(from)
+	from, end := e.below()
 	for {
 		o := []clientv3.OpOption{
 			clientv3.WithRange(end),
@@ -206,7 +215,7 @@ func (e *etcdStore) list(ctx context.Context) (*index, int64, error) {
 			rev = r.Header.Revision
 		}
 		for _, kv := range r.Kvs {
-			x.add(string(kv.Key[len(e.prefix):]))
+			x.add(pathOf(string(kv.Key[len(e.prefix):])))
 		}
 		if !r.More || len(r.Kvs) == 0 {
 			return x, rev, nil
@@ -244,103 +253,55 @@ func (e *etcdStore) counter(context.Context, string) (int32, error) { return 0, 
 // prepare does nothing: an etcd key needs no parents.
 func (e *etcdStore) prepare(context.Context) error { return nil }
 
-func (e *etcdStore) write(ctx context.Context, changes []change) ([]failure, error) {
-	var failed []failure
+func (e *etcdStore) write(ctx context.Context, changes []change, done outcome) error {
 	for len(changes) > 0 {
-		var ops []clientv3.Op
 		seen := map[string]bool{} // etcd accepts each key once in a transaction
 		size, n := 0, 0
-		for n < len(changes) && len(ops) < etcdOps {
+		for ; n < min(len(changes), etcdOps); n++ {
 			ch := &changes[n]
-			size += ch.size()
-			if len(ops) > 0 && (size > batchBytes || seen[ch.path]) {
+			size += len(e.prefix) + ch.size()
+			if n > 0 && (size > batchBytes || seen[ch.path]) {
 				break
 			}
 			seen[ch.path] = true
-			n++
-			if op, ok := e.op(ch); ok {
-				ops = append(ops, op)
-			}
 		}
-		batch := changes[:n]
+		if err := e.writeBatch(ctx, changes[:n], done); err != nil {
+			return err
+		}
 		changes = changes[n:]
-		if len(ops) == 0 {
-			continue
-		}
-		err := e.commit(ctx, ops)
-		var nodeErr *nodeError
-		switch {
-		case err == nil:
-			e.updateIndex(batch)
-		case errors.As(err, &nodeErr):
-			f, err := e.applyOneByOne(ctx, batch)
-			failed = append(failed, f...)
-			if err != nil {
-				return failed, err
-			}
-		default:
-			return failed, err
-		}
 	}
-	return failed, nil
+	return nil
 }
 
-// op converts a change to an etcd operation. It returns false for changes that etcd does not
-// support.
-func (e *etcdStore) op(ch *change) (clientv3.Op, bool) {
-	key := e.key(ch.path)
-	if key == "" {
-		return clientv3.Op{}, false
+// writeBatch makes changes in one transaction, or one by one if that fails.
+func (e *etcdStore) writeBatch(ctx context.Context, batch []change, done outcome) error {
+	ops := make([]clientv3.Op, len(batch))
+	for i, ch := range batch {
+		ops[i] = clientv3.OpPut(e.key(ch.path), string(ch.data))
+		if ch.kind == remove {
+			ops[i] = clientv3.OpDelete(e.key(ch.path))
+		}
 	}
-	switch ch.kind {
-	case create, setData:
-		return clientv3.OpPut(key, string(ch.data)), true
-	case remove:
-		return clientv3.OpDelete(key), true
-	}
-	return clientv3.Op{}, false
-}
-
-func (e *etcdStore) commit(ctx context.Context, ops []clientv3.Op) error {
-	return e.do(ctx, func(ctx context.Context) error {
+	result := e.do(ctx, func(ctx context.Context) error {
 		_, err := e.c.Txn(ctx).Then(ops...).Commit()
 		return err
 	})
-}
-
-// applyOneByOne makes each change in its own transaction, after the common transaction has failed.
-func (e *etcdStore) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
-	var failed []failure
-	for i := range changes {
-		op, ok := e.op(&changes[i])
-		if !ok {
-			continue
-		}
-		err := e.commit(ctx, []clientv3.Op{op})
-		var nodeErr *nodeError
-		switch {
-		case err == nil:
-			e.updateIndex(changes[i : i+1])
-		case errors.As(err, &nodeErr):
-			failed = append(failed, failure{changes[i].path, err})
+	for i := range batch {
+		var err error
+		switch ch := &batch[i]; {
+		case len(batch) > 1 && errors.As(result, new(*nodeError)):
+			err = e.writeBatch(ctx, batch[i:i+1], done)
+		case result != nil:
+			err = done.report(ch, result)
 		default:
-			return failed, err
+			e.currentIndex().update(ch.path, ch.kind != remove)
+			err = done(ch, nil)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return failed, nil
-}
-
-// updateIndex updates the index with changes that have been written.
-func (e *etcdStore) updateIndex(changes []change) {
-	x := e.currentIndex()
-	for i := range changes {
-		switch path := changes[i].path; changes[i].kind {
-		case create, setData:
-			x.add(strings.TrimSuffix(path, "/"))
-		case remove:
-			x.drop(path)
-		}
-	}
+	return nil
 }
 
 // watch reports events from the revision of the listing on. If the watch breaks, for example
@@ -358,7 +319,7 @@ func (e *etcdStore) watch(ctx context.Context, f *changeQueue) error {
 				return
 			}
 			if _, err := e.begin(ctx); err == nil {
-				f.resync()
+				f.resync(time.Now())
 			}
 		}
 	})
@@ -372,9 +333,10 @@ func (e *etcdStore) follow(ctx context.Context, f *changeQueue) {
 	e.mu.Lock()
 	rev := e.rev
 	e.mu.Unlock()
-	from, end := e.prefix, clientv3.GetPrefixRangeEnd(e.prefix+"/")
-	if from == "" {
-		from = "/"
+	e.delivered.Store(rev)
+	from, end := e.below()
+	if e.prefix != "" {
+		from = e.prefix
 	}
 	for r := range e.c.Watch(ctx, from, clientv3.WithRange(end), clientv3.WithRev(rev+1)) {
 		if r.Err() != nil {
@@ -382,10 +344,15 @@ func (e *etcdStore) follow(ctx context.Context, f *changeQueue) {
 		}
 		for _, ev := range r.Events {
 			suffix := string(ev.Kv.Key[len(e.prefix):])
-			if suffix != "" && suffix[0] != '/' {
+			if suffix != "" && suffix[0] != '/' && !e.allKeys {
 				continue // sorts between the prefix and the keys below it
 			}
-			e.handleEvent(ev, suffix, f)
+			e.handleEvent(ev, pathOf(suffix), f)
+		}
+		if n := len(r.Events); n > 0 {
+			e.delivered.Store(r.Events[n-1].Kv.ModRevision)
+		} else if r.IsProgressNotify() {
+			e.delivered.Store(r.Header.Revision)
 		}
 	}
 }
@@ -394,31 +361,22 @@ func (e *etcdStore) follow(ctx context.Context, f *changeQueue) {
 //
 // The index may come from a listing that is newer than the event. It is then wrong for this key
 // until the later event of the same key arrives.
-func (e *etcdStore) handleEvent(ev *clientv3.Event, suffix string, f *changeQueue) {
-	path := suffix
-	if path == "" {
-		path = "/"
-	}
+func (e *etcdStore) handleEvent(ev *clientv3.Event, path string, f *changeQueue) {
 	e.mu.Lock()
 	x := e.index
 	e.rev = max(e.rev, ev.Kv.ModRevision)
 	e.mu.Unlock()
-	if ev.Type == mvccpb.PUT {
-		for _, p := range x.add(suffix) {
-			f.add(p)
-		}
-		return
-	}
-	if suffix == "/" {
-		return // the key PREFIX/ is not a path; the key of the root is PREFIX
-	}
-	for _, p := range x.drop(path) {
+	for _, p := range x.update(path, ev.Type == mvccpb.PUT) {
 		f.add(p)
 	}
 }
 
-// reserved reports whether path stands for the empty key, which etcd does not accept.
-func (e *etcdStore) reserved(path string) bool { return e.key(path) == "" }
+func (e *etcdStore) reserved(string) bool { return false }
+
+// accepts refuses the empty key, and keys that would be outside the prefix.
+func (e *etcdStore) accepts(path string) bool {
+	return e.key(path) != "" && (e.allKeys || !isBare(path))
+}
 
 func (e *etcdStore) close() {
 	if e.stop != nil {

@@ -90,7 +90,7 @@ func (p pattern) match(names []string) (whole, descend bool) {
 // selects reports whether a node is to be copied, and whether its children must be visited because
 // some of them may be selected.
 func (f *filter) selects(path string) (selected, descend bool) {
-	n := names(path)
+	n := plainNames(path)
 	for _, p := range f.exclude {
 		if whole, _ := p.match(n); whole {
 			return false, false

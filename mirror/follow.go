@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 )
 
 // retryInterval is the interval at which failed changes are retried.
 const retryInterval = 10 * time.Second
 
-// Follow copies the source and then keeps copying its changes until ctx ends. It then returns nil.
-// If ctx ends during the first pass, it returns the cause of ctx.
+// Follow copies the source and then keeps copying its changes until ctx ends. Then it copies the
+// pending changes, and compares both ends as [Mirror.Compare] does. It does not repair differences,
+// because clients may already use the destination. If ctx ends
+// during the first pass, it returns the cause of ctx.
 //
 // It compares the whole tree again after the connection to the source was lost, and at the interval
 // rescan, because a change of an ACL causes no event. If rescan is zero, there is no regular
@@ -21,13 +24,50 @@ const retryInterval = 10 * time.Second
 // Options.Delete concerns only nodes that the source never had.
 func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 	m.known, m.retry = map[string]bool{}, map[string]struct{}{}
-	if err := m.src.watch(ctx, m.queue); err != nil {
+	if err := m.checkOverlap(ctx); err != nil {
 		return m.contextCause(ctx, err)
 	}
-	if err := m.resync(ctx); err != nil {
-		return err
+	src := m.src.(store)
+	// work outlasts ctx, but ends when the monitor gives up. running ends with either.
+	work, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	running, stop := context.WithCancelCause(work)
+	defer stop(nil)
+	defer context.AfterFunc(ctx, func() { stop(context.Cause(ctx)) })()
+	var monitoring sync.WaitGroup
+	defer monitoring.Wait()
+	defer abort(nil)
+	monitoring.Go(func() { abort(m.monitor(work, ctx, src)) })
+	err := src.watch(work, m.queue)
+	if err == nil {
+		err = m.resync(running, work)
+	}
+	if err != nil {
+		return m.contextCause(running, err)
 	}
 	m.count.following.Store(true)
+	if err = m.keepUp(running, work, rescan); err == nil && work.Err() == nil {
+		err = m.finish(work, src)
+	}
+	return m.contextCause(work, err)
+}
+
+// finish copies the pending changes, and then compares.
+func (m *Mirror) finish(ctx context.Context, src store) error {
+	m.notify("stopping: copying the pending changes, then comparing")
+	if err := src.flush(ctx); err != nil {
+		return &EndError{Err: err}
+	}
+	paths, _ := m.queue.take()
+	if err := m.copyPaths(ctx, paths); err != nil || m.o.DryRun {
+		return err
+	}
+	m.queue.markCopied()
+	m.verify = true
+	return m.pass(ctx)
+}
+
+// keepUp copies changes until ctx ends. Single changes are completed with the context work.
+func (m *Mirror) keepUp(ctx, work context.Context, rescan time.Duration) error {
 	var all <-chan time.Time
 	if rescan > 0 {
 		t := time.NewTicker(rescan)
@@ -41,7 +81,7 @@ func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 		case <-ctx.Done():
 			return nil
 		case <-all:
-			m.queue.resync()
+			m.queue.resync(time.Time{})
 		case <-t.C:
 			m.mu.Lock()
 			for path := range m.retry {
@@ -50,24 +90,22 @@ func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 			clear(m.retry)
 			m.mu.Unlock()
 		case <-m.queue.wake:
-			if err := m.catchUp(ctx); ctx.Err() != nil {
-				return nil
-			} else if err != nil {
+			if err := m.catchUp(ctx, work); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// catchUp copies all changes in the queue.
-func (m *Mirror) catchUp(ctx context.Context) error {
+// catchUp copies all changes in the queue. It makes no full pass once ctx has ended.
+func (m *Mirror) catchUp(ctx, work context.Context) error {
 	paths, all := m.queue.take()
 	if all {
-		if err := m.resync(ctx); err != nil {
+		if err := m.resync(ctx, work); err != nil && ctx.Err() == nil {
 			return err
 		}
 	}
-	if err := m.copyPaths(ctx, paths); err != nil {
+	if err := m.copyPaths(work, paths); err != nil {
 		return err
 	}
 	m.queue.markCopied()
@@ -76,9 +114,9 @@ func (m *Mirror) catchUp(ctx context.Context) error {
 
 // resync makes a full pass. Then it deletes the nodes that the source has lost since the previous
 // pass.
-func (m *Mirror) resync(ctx context.Context) error {
+func (m *Mirror) resync(ctx, work context.Context) error {
 	m.seen = make(map[string]struct{}, len(m.known))
-	if err := m.Copy(ctx); err != nil {
+	if err := m.pass(ctx); err != nil {
 		return err
 	}
 	var lost []string
@@ -88,7 +126,7 @@ func (m *Mirror) resync(ctx context.Context) error {
 		}
 	}
 	m.seen = nil
-	return m.copyPaths(ctx, lost)
+	return m.copyPaths(work, lost)
 }
 
 // copyPaths copies the current state of single nodes. The order of the original changes does not
@@ -101,8 +139,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 		var visits []*visit
 		for _, path := range batch {
 			selected, _ := m.filter.selects(path)
-			reserved := path != "/" && (m.src.reserved(path) || m.dst.reserved(path))
-			if selected && !reserved {
+			if selected && (path == "/" || !m.src.reserved(path)) {
 				visits = append(visits, &visit{path: path, selected: true, changed: true})
 			}
 		}
@@ -146,13 +183,13 @@ func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 	_, copied := m.known[v.path]
 	delete(m.known, v.path)
 	switch {
-	case v.dst == nil || v.dst.noKey || v.path == "/":
+	case v.dst == nil || v.dst.noKey || v.path == "/" || !m.dst.accepts(v.path):
 		return nil, nil
 	// The source has an ephemeral node. The destination's node of that name is not a copy of it.
 	case !copied && v.src != nil:
 		return nil, nil
 	case m.o.Delete:
-		return m.planExtraSubtree(ctx, v.path)
+		return m.planExtraSubtrees(ctx, []string{v.path})
 	case !copied, v.dst.ephemeral && !m.o.Destination.Etcd:
 		return nil, nil
 	}

@@ -5,16 +5,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"zebu/internal/client"
 )
 
 // index is the tree that a flat list of etcd keys stands for.
 type index struct {
-	mu          sync.Mutex
-	root        *entry
-	keys        int
-	invalidKeys map[string]bool // keys below the prefix that are not valid paths
+	mu   sync.Mutex
+	root *entry
+	keys int
 }
 
 // entry is a path that has a key, or that exists only because there are keys below it.
@@ -23,20 +20,57 @@ type entry struct {
 	children map[string]*entry
 }
 
-func newIndex() *index { return &index{root: &entry{}, invalidKeys: map[string]bool{}} }
+func newIndex() *index { return &index{root: &entry{}} }
 
-// add adds a key, given without the prefix. It returns the path of the key and all parents that now
-// exist because of it. It returns nil if the key is not a valid path of a znode.
-func (x *index) add(key string) (added []string) {
-	path := key
-	if path == "" {
-		path = "/"
-	} else if path == "/" || client.CheckPath(path) != nil {
-		x.mu.Lock()
-		x.invalidKeys[key] = true
-		x.mu.Unlock()
-		return nil
+// Any key has a path. These bytes, which no znode has, mark the names that need it.
+const (
+	escapeMark = "\x00" // the name is empty, or begins with a mark
+	bareMark   = "\x01" // the first name of a key that does not begin with a slash
+)
+
+func hasMark(name string) bool { return name != "" && name[:1] <= bareMark }
+
+// pathOf returns the path of a key that is given without the prefix.
+func pathOf(suffix string) string {
+	if suffix == "" {
+		return "/"
 	}
+	rest, slash := strings.CutPrefix(suffix, "/")
+	list := strings.Split(rest, "/")
+	for i, name := range list {
+		if i == 0 && !slash {
+			list[i] = bareMark + name
+		} else if name == "" || hasMark(name) {
+			list[i] = escapeMark + name
+		}
+	}
+	return "/" + strings.Join(list, "/")
+}
+
+// plainNames returns the names of a path without their marks.
+func plainNames(path string) []string {
+	list := names(path)
+	for i, name := range list {
+		if hasMark(name) {
+			list[i] = name[1:]
+		}
+	}
+	return list
+}
+
+func isBare(path string) bool { return strings.HasPrefix(path, "/"+bareMark) }
+
+// suffixOf is the inverse of pathOf.
+func suffixOf(path string) string {
+	suffix := strings.Join(plainNames(path), "/")
+	if path == "/" || isBare(path) {
+		return suffix
+	}
+	return "/" + suffix
+}
+
+// add adds the key of a path. It returns all parents that now exist because of it, and the path.
+func (x *index) add(path string) (added []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e := x.root
@@ -91,6 +125,14 @@ func (x *index) drop(path string) []string {
 	return removed
 }
 
+// update calls add or drop.
+func (x *index) update(path string, exists bool) []string {
+	if exists {
+		return x.add(path)
+	}
+	return x.drop(path)
+}
+
 // lookup reports whether a path has a key, and returns the names of its children.
 func (x *index) lookup(path string) (key bool, children []string) {
 	x.mu.Lock()
@@ -105,8 +147,8 @@ func (x *index) lookup(path string) (key bool, children []string) {
 	return e.key, slices.Sorted(maps.Keys(e.children))
 }
 
-func (x *index) counts() (keys, invalid int) {
+func (x *index) count() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.keys, len(x.invalidKeys)
+	return x.keys
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -48,11 +49,14 @@ type Options struct {
 	Report func(Step)
 	// Warn, if set, is called for every node that could not be copied, and with [ErrCounterBehind].
 	Warn func(path string, err error)
+	// Notify, if set, receives news from [Mirror.Follow], such as the loss of the source.
+	Notify func(text string)
 }
 
 // Step is a change that a dry run would make (create, set, acl, delete, counter), a difference
-// that a comparison has found (missing, data, acl, extra), or a node that a restore leaves although
-// it differs (differs). The path is relative to the root. In a restore it is the whole path or key.
+// that a comparison has found (missing, data, acl, extra, counter), or a node that a restore leaves
+// although it differs (differs). The path is relative to the root. In a restore it is the whole
+// path or key.
 type Step struct {
 	What string `json:"what"`
 	Path string `json:"path"`
@@ -68,6 +72,8 @@ type Mirror struct {
 	emptyIsNull bool // one end does not distinguish null from empty data
 	queue       *changeQueue
 	verify      bool
+	collected   *Plan // if set, it receives the changes, and a pass writes nothing
+	sawSource   bool  // the source has had a node or key
 
 	// present has paths that are known to exist at the destination; see createParents.
 	present map[string]struct{}
@@ -76,7 +82,8 @@ type Mirror struct {
 	// were last advanced.
 	sequential map[parents][]int32
 	// planned has, in a dry run, the number of creations below each absolute path.
-	planned map[string]int32
+	planned      map[string]int32
+	longAdvances *semaphore.Weighted // see counterRequests
 
 	// known is set by Follow. It has the paths that exist at the source. The value is false for a
 	// path that exists only because etcd has keys below it.
@@ -95,7 +102,7 @@ type counters struct {
 	ephemerals, unmappable, extra, kept, failed, bytes, sequential atomic.Int64
 	passes, changes, differing                                     atomic.Int64
 	advanced, behind, stepsLeft                                    atomic.Int64
-	following                                                      atomic.Bool
+	following, quotas                                              atomic.Bool
 }
 
 // Progress counts what has been done so far.
@@ -108,7 +115,7 @@ type Progress struct {
 	Deleted     int64 `json:"deleted"`
 	Bytes       int64 `json:"bytes"`              // data read at the source
 	Ephemerals  int64 `json:"ephemerals_skipped"` // or keys with a lease; in this pass
-	Unmappable  int64 `json:"unmappable_keys"`    // etcd keys that are not valid paths
+	Unmappable  int64 `json:"unmappable_keys"`    // nodes with names that cannot be copied
 	Sequential  int64 `json:"sequential_nodes"`   // nodes named like sequential ones; in this pass
 	Extra       int64 `json:"extra"`              // subtrees only at the destination; in this pass
 	Kept        int64 `json:"kept"`               // not deleted, because they have extra children
@@ -124,32 +131,39 @@ type Progress struct {
 	CounterStepsLeft int64 `json:"-"` // of the counters that are being advanced
 	// Pending is the number of changes that are known but not copied yet. LagMillis is the age of
 	// the oldest.
-	Pending   int   `json:"pending"`
-	LagMillis int64 `json:"lag_ms"`
-	Following bool  `json:"following"` // the first pass has finished
+	Pending    int   `json:"pending"`
+	LagMillis  int64 `json:"lag_ms"`
+	Following  bool  `json:"following"` // the first pass has finished
+	SourceLost bool  `json:"source_lost,omitempty"`
+	Quotas     bool  `json:"quotas_omitted,omitempty"` // the source has quotas, which are not copied
 }
 
 // Open connects to both ends. It returns an *OptionError, or an *EndError that says which end has
 // failed. An EndError may wrap an OptionError.
 func Open(ctx context.Context, o Options) (*Mirror, error) { return openMirror(ctx, o, nil) }
 
-// openMirror connects to the destination, and to the source unless there is a saved state.
-func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
+func newMirror(o Options) *Mirror {
 	if o.Concurrency <= 0 {
 		o.Concurrency = 128
 	}
-	m := &Mirror{
-		o:           o,
-		queue:       newChangeQueue(),
-		saved:       saved,
-		present:     map[string]struct{}{},
-		sequential:  map[parents][]int32{},
-		planned:     map[string]int32{},
-		emptyIsNull: o.Source.Etcd || o.Destination.Etcd,
+	return &Mirror{
+		o:            o,
+		filter:       &filter{},
+		longAdvances: semaphore.NewWeighted(counterRequests),
+		queue:        newChangeQueue(),
+		present:      map[string]struct{}{},
+		sequential:   map[parents][]int32{},
+		planned:      map[string]int32{},
+		emptyIsNull:  o.Source.Etcd || o.Destination.Etcd,
 	}
+}
+
+// openMirror connects to the destination, and to the source unless there is a saved state.
+func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
+	m := newMirror(o)
+	m.saved = saved
 	if o.Source.overlaps(o.Destination) {
-		return nil, &OptionError{fmt.Errorf("%v and %v overlap: the copy would include itself",
-			o.Source, o.Destination)}
+		return nil, m.overlapError()
 	}
 	if m.emptyIsNull {
 		m.o.ACL = ACLSkip
@@ -171,6 +185,15 @@ func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
 		m.Close()
 		return nil, &OptionError{fmt.Errorf("destination: %v: the server manages these nodes "+
 			"itself", o.Destination)}
+	}
+	switch src := m.src.(type) {
+	case *zkStore:
+		m.count.quotas.Store(src.hasQuotas(ctx))
+	case *etcdStore:
+		src.allKeys = src.prefix == ""
+		if dst, ok := m.dst.(*etcdStore); ok {
+			dst.allKeys = src.allKeys && dst.prefix == ""
+		}
 	}
 	return m, nil
 }
@@ -248,13 +271,14 @@ func (m *Mirror) Progress() Progress {
 		Changes:     c.changes.Load(),
 		Following:   c.following.Load(),
 
+		Quotas:           c.quotas.Load(),
 		Differing:        c.differing.Load(),
 		CountersAdvanced: c.advanced.Load(),
 		CountersBehind:   c.behind.Load(),
 		CounterStepsLeft: c.stepsLeft.Load(),
 	}
-	pending, lag := m.queue.backlog()
-	p.Pending, p.LagMillis = pending, lag.Milliseconds()
+	pending, lag, lost := m.queue.backlog()
+	p.Pending, p.LagMillis, p.SourceLost = pending, lag.Milliseconds(), lost
 	return p
 }
 
@@ -265,12 +289,19 @@ func (m *Mirror) Copy(ctx context.Context) error {
 	if m.saved != nil {
 		return m.contextCause(ctx, m.restore(ctx))
 	}
-	return m.pass(ctx)
+	return m.checkedPass(ctx)
 }
 
 // Compare reports the differences between source and destination. It changes nothing.
 func (m *Mirror) Compare(ctx context.Context) error {
 	m.verify = true
+	return m.checkedPass(ctx)
+}
+
+func (m *Mirror) checkedPass(ctx context.Context) error {
+	if err := m.checkOverlap(ctx); err != nil {
+		return m.contextCause(ctx, err)
+	}
 	return m.pass(ctx)
 }
 
@@ -328,7 +359,7 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 			return fmt.Errorf("source: %w", err)
 		}
 		switch {
-		case v.missingAtDst:
+		case v.missingAtDst, v.path != "/" && !m.dst.accepts(v.path):
 		case m.isUndo() && m.saved.znode(m.o.Source.abs(v.path), false).IsAncestor:
 			err = m.findAncestor(ctx, v)
 		case v.src != nil || v.changed:
@@ -342,20 +373,70 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 	})
 }
 
-// fetchDestination reads nodes at the destination only.
-func (m *Mirror) fetchDestination(ctx context.Context, visits []*visit) error {
-	return m.forEach(ctx, visits, func(ctx context.Context, v *visit) (err error) {
-		v.dst, err = m.dst.read(ctx, v.path, false)
-		return err
-	})
+// walk reads the subtrees at paths of one tree, in batches. It calls f with each node in dst,
+// parents first. f reports whether to read the node's children.
+func (m *Mirror) walk(
+	ctx context.Context, tree source, paths []string, acl bool, f func(*visit) (bool, error),
+) error {
+	for len(paths) > 0 {
+		visits := make([]*visit, min(len(paths), batchNodes))
+		for i := range visits {
+			visits[i] = &visit{path: paths[len(paths)-1-i]}
+		}
+		paths = paths[:len(paths)-len(visits)]
+		err := m.forEach(ctx, visits, func(ctx context.Context, v *visit) (err error) {
+			v.dst, err = tree.read(ctx, v.path, acl)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, v := range visits {
+			descend, err := f(v)
+			if err != nil {
+				return err
+			}
+			if !descend || v.dst == nil {
+				continue
+			}
+			for _, name := range v.dst.children {
+				if path := client.Join(v.path, name); !tree.reserved(path) {
+					paths = append(paths, path)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // batchNodes is the number of nodes in a batch: they are read, compared and written together.
 const batchNodes = 1024
 
-// pass walks over the source. It reads each batch while the differences of the previous one are
-// being written.
+// pass copies or compares the whole tree, and then its counters.
 func (m *Mirror) pass(ctx context.Context) error {
+	if err := m.compareAll(ctx); err != nil {
+		return err
+	}
+	if err := m.advanceCounters(ctx); err != nil {
+		return m.contextCause(ctx, err)
+	}
+	m.count.passes.Add(1)
+	return nil
+}
+
+// lacksSource reports whether the source's root is missing. An etcd prefix without keys is missing
+// too. But Follow can see the last key deleted, and waits for the first unless it would delete.
+func (m *Mirror) lacksSource(root *visit) bool {
+	if root.err != nil || root.src == nil {
+		return root.err == nil
+	}
+	mayWait := m.known != nil && !m.o.Delete && !m.verify
+	return root.src.noKey && len(root.src.children) == 0 && !m.sawSource && !mayWait
+}
+
+// compareAll walks over the source. It reads each batch while the differences of the previous one
+// are being written.
+func (m *Mirror) compareAll(ctx context.Context) error {
 	total, err := m.src.begin(ctx)
 	if err == nil {
 		_, err = m.dst.begin(ctx)
@@ -364,14 +445,11 @@ func (m *Mirror) pass(ctx context.Context) error {
 		return m.contextCause(ctx, err)
 	}
 	c := &m.count
-	for _, n := range []*atomic.Int64{&c.visited, &c.ephemerals, &c.sequential, &c.extra} {
+	perPass := []*atomic.Int64{&c.visited, &c.ephemerals, &c.sequential, &c.extra, &c.unmappable}
+	for _, n := range perPass {
 		n.Store(0)
 	}
 	c.total.Store(int64(total))
-	if e, ok := m.src.(*etcdStore); ok {
-		_, invalid := e.currentIndex().counts()
-		c.unmappable.Store(int64(invalid))
-	}
 	root := &visit{path: "/"}
 	root.selected, _ = m.filter.selects("/")
 	stack := []*visit{root}
@@ -387,10 +465,11 @@ func (m *Mirror) pass(ctx context.Context) error {
 		if err := writing.wait(); err != nil {
 			return m.contextCause(ctx, err)
 		}
-		if root.src == nil && root.err == nil {
+		first := n > 0 && visits[0] == root
+		if first && m.lacksSource(root) {
 			return fmt.Errorf("%v: %w", m.o.Source, ErrNoSource)
 		}
-		if n > 0 && visits[0] == root && !m.verify && !m.o.DryRun {
+		if first && !m.verify && !m.o.DryRun && m.collected == nil {
 			if err := m.dst.prepare(ctx); err != nil {
 				return m.contextCause(ctx, err)
 			}
@@ -405,10 +484,6 @@ func (m *Mirror) pass(ctx context.Context) error {
 		}
 		writing = w
 	}
-	if err := m.advanceCounters(ctx); err != nil {
-		return m.contextCause(ctx, err)
-	}
-	c.passes.Add(1)
 	return nil
 }
 
@@ -439,7 +514,8 @@ func (w *writer) wait() error {
 // startBatch compares the nodes of a batch and starts to write the differences.
 func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, error) {
 	w := &writer{}
-	var changes, removals []change
+	var changes []change
+	var extras []string
 	for _, v := range visits {
 		m.count.visited.Add(1)
 		planned, extra := m.plan(v)
@@ -448,14 +524,16 @@ func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, erro
 			return nil, err
 		}
 		changes = append(changes, planned...)
-		for _, path := range extra {
-			gone, err := m.planExtraSubtree(ctx, path)
-			if err != nil {
-				return nil, err
-			}
-			removals = append(removals, gone...)
-		}
+		extras = append(extras, extra...)
 		w.next = append(w.next, m.childVisits(v)...)
+	}
+	removals, err := m.planExtraSubtrees(ctx, extras)
+	if err != nil {
+		return nil, err
+	}
+	if p := m.collected; p != nil {
+		p.changes = append(append(p.changes, changes...), removals...)
+		return w, nil
 	}
 	if m.verify || m.o.DryRun {
 		m.report(changes, removals)
@@ -504,6 +582,9 @@ func (m *Mirror) reportStep(what, path string) {
 
 // displayPath returns a relative path as reports have it.
 func (m *Mirror) displayPath(path string) string {
+	if m.saved == nil && path != "/" {
+		return suffixOf(path)
+	}
 	if m.saved == nil || m.o.Destination.Etcd {
 		return path
 	}
@@ -530,25 +611,17 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 		m.report(changes)
 		return nil
 	}
-	failed, err := m.dst.write(ctx, changes)
-	if err != nil {
-		return err
-	}
-	bad := map[string]bool{}
-	for _, f := range failed {
-		bad[f.path] = true
-		if errors.Is(f.err, errNotEmpty) {
+	return m.dst.write(ctx, changes, func(ch *change, err error) error {
+		switch {
+		case err == nil:
+			m.countChange(ch)
+		case errors.Is(err, errNotEmpty):
 			m.count.kept.Add(1)
-			continue
+		default:
+			m.fail(ch.path, fmt.Errorf("destination: %w", err))
 		}
-		m.fail(f.path, fmt.Errorf("destination: %w", f.err))
-	}
-	for i := range changes {
-		if !bad[changes[i].path] {
-			m.countChange(&changes[i])
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // openACL is the ACL of nodes whose own ACL is not copied.

@@ -12,9 +12,12 @@ import (
 	"zebu/proto"
 )
 
-// errMasked reports an ACL with masked digests, which cannot be copied.
-var errMasked = errors.New("the server hides the password hashes in this ACL, because the user " +
+// ErrMasked reports an ACL with masked digests, which cannot be copied.
+var ErrMasked = errors.New("the server hides the password hashes in this ACL, because the user " +
 	"has no admin permission; use --src-auth or --acl=skip")
+
+// errName reports a path that the destination does not accept.
+var errName = errors.New("the destination cannot have a node or key with this name")
 
 // errEphemeral reports that the destination has an ephemeral node of the same name.
 var errEphemeral = errors.New("the destination has an ephemeral node with this name")
@@ -45,39 +48,65 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		extra = m.extraChildren(v)
 	}
 	own := m.known[v.path]
+	m.sawSource = m.sawSource || !s.noKey || len(s.children) > 0
+	if !m.dst.accepts(v.path) {
+		// The root of znodes only holds the others, unless it has data.
+		holder := v.path == "/" && !m.o.Source.Etcd && len(s.data) == 0
+		if v.selected && !s.noKey && !holder {
+			m.count.unmappable.Add(1)
+			m.fail(v.path, errName)
+		}
+		return nil, extra
+	}
 	m.recordSourceNode(v)
-	if !v.selected || (v.path == "/" && m.dst.reserved("/")) {
+	if !v.selected || (s.implied && d != nil && !d.ephemeral) {
 		return nil, extra
 	}
 	m.count.bytes.Add(int64(len(s.data)))
 	if s.noKey && (m.o.Destination.Etcd || d != nil) {
-		return m.removeData(v, own || m.o.Delete || m.verify), extra
+		return m.removeData(v, own || m.wantsExtras()), extra
 	}
-	if client.IsMasked(s.acl) {
-		m.fail(v.path, errMasked)
+	changes = m.planNode(v)
+	writesACL := func(c change) bool { return c.kind != setData }
+	// A file may have masked ACLs that it does not write. A copy cannot even compare them.
+	needsHash := m.collected == nil || (!m.verify && slices.ContainsFunc(changes, writesACL))
+	if needsHash && client.IsMasked(s.acl) {
+		m.fail(v.path, ErrMasked)
 		return nil, extra
 	}
+	return changes, extra
+}
+
+// wantsExtras reports whether all nodes that only the destination has are deleted or reported.
+func (m *Mirror) wantsExtras() bool { return m.o.Delete || (m.verify && m.known == nil) }
+
+// planNode returns the changes for a node that the source has.
+func (m *Mirror) planNode(v *visit) []change {
+	s, d := v.src, v.dst
 	acl := openACL()
 	if m.o.ACL == ACLCopy {
 		acl = s.acl
 	}
-	if d == nil || d.noKey {
+	// An export with ephemeral nodes may meet them again.
+	isTaken := d != nil && d.ephemeral && !m.o.Destination.Etcd && (m.collected == nil || !s.ephemeral)
+	if d == nil || d.noKey || (isTaken && m.verify && m.collected != nil) {
 		ch := creation(v.path, s, acl)
 		ch.keepACL = m.o.ACL == ACLSkip
-		return []change{ch}, extra
+		return []change{ch}
 	}
-	if d.ephemeral && !m.o.Destination.Etcd {
+	if isTaken {
 		m.fail(v.path, errEphemeral)
-		return nil, nil
+		return nil
 	}
-	return m.planUpdate(v, acl), extra
+	return m.planUpdate(v, acl)
 }
 
 // planUpdate returns the changes for a node that both ends have.
 func (m *Mirror) planUpdate(v *visit, acl []proto.ACL) (changes []change) {
 	s, d := v.src, v.dst
 	nullDiffers := !m.emptyIsNull && (s.data == nil) != (d.data == nil)
-	dataDiffers := !bytes.Equal(s.data, d.data) || nullDiffers
+	dataDiffers := !bytes.Equal(s.data, d.data) || nullDiffers ||
+		(d.ephemeral && !s.ephemeral) // a put takes the key from its lease
 	if m.saved != nil && !m.saved.Overwrite {
 		if dataDiffers || !mayBeSameACL(acl, d.acl) {
 			m.keep(v.path)
@@ -88,7 +117,13 @@ func (m *Mirror) planUpdate(v *visit, acl []proto.ACL) (changes []change) {
 		ch := change{kind: setData, path: v.path, data: s.data, version: d.version}
 		changes = append(changes, ch)
 	}
-	if m.o.ACL != ACLSkip && !sameACL(acl, d.acl) {
+	switch {
+	case m.o.ACL == ACLSkip, sameACL(acl, d.acl), !m.verify && mayBeSameACL(d.acl, acl):
+	case s.defaultACL:
+		if !sameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
+			m.count.differing.Add(1)
+		}
+	default:
 		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion}
 		changes = append(changes, ch)
 	}
@@ -170,7 +205,10 @@ func (m *Mirror) childVisits(v *visit) []*visit {
 	for _, name := range v.src.children {
 		path := client.Join(v.path, name)
 		selected, descend := m.filter.selects(path)
-		if (!selected && !descend) || m.src.reserved(path) || m.dst.reserved(path) {
+		if !selected {
+			m.recordOmitted(path)
+		}
+		if (!selected && !descend) || m.src.reserved(path) {
 			continue
 		}
 		list = append(list, &visit{path: path, selected: selected, missingAtDst: !exists[name]})
@@ -195,49 +233,36 @@ func (m *Mirror) extraChildren(v *visit) (paths []string) {
 	return paths
 }
 
-// planExtraSubtree counts a subtree that only the destination has. For a comparison or with
+// planExtraSubtrees counts subtrees that only the destination has. For a comparison or with
 // Options.Delete it also returns the removals, children first. It skips nodes that the filter does
 // not select. It also skips ephemeral nodes, which end with their sessions; only in etcd,
 // Options.Ephemerals includes keys with a lease.
-func (m *Mirror) planExtraSubtree(ctx context.Context, path string) ([]change, error) {
-	m.count.extra.Add(1)
+func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]change, error) {
+	m.count.extra.Add(int64(len(paths)))
 	if !m.o.Delete && !m.verify {
 		return nil, nil
 	}
 	var found []change
-	for stack := []string{path}; len(stack) > 0; {
-		n := min(len(stack), batchNodes)
-		visits := make([]*visit, n)
-		for i, p := range stack[len(stack)-n:] {
-			visits[i] = &visit{path: p}
+	includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
+	err := m.walk(ctx, m.dst, paths, false, func(v *visit) (bool, error) {
+		selected, descend := m.filter.selects(v.path)
+		// The last comparison of Follow reports only nodes that the source has had.
+		_, copied := m.known[v.path]
+		if !copied && !m.wantsExtras() {
+			return m.o.Destination.Etcd, nil
 		}
-		stack = stack[:len(stack)-n]
-		if err := m.fetchDestination(ctx, visits); err != nil {
-			return nil, err
+		if v.err != nil {
+			m.fail(v.path, v.err)
+			return false, nil
 		}
-		for _, v := range visits {
-			if v.err != nil {
-				m.fail(v.path, v.err)
-			}
-			if v.dst == nil {
-				continue
-			}
-			selected, descend := m.filter.selects(v.path)
-			includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
-			if selected && !v.dst.noKey && (!v.dst.ephemeral || includeLeased) {
-				found = append(found, change{kind: remove, path: v.path, version: v.dst.version})
-			}
-			if !selected && !descend {
-				continue
-			}
-			for _, name := range v.dst.children {
-				stack = append(stack, client.Join(v.path, name))
-			}
+		if d := v.dst; selected && d != nil && !d.noKey && (!d.ephemeral || includeLeased) {
+			found = append(found, change{kind: remove, path: v.path, version: d.version})
 		}
-	}
+		return selected || descend, nil
+	})
 	// Reverse order puts children first: a child's path begins with its parent's.
 	slices.SortFunc(found, func(a, b change) int { return cmp.Compare(b.path, a.path) })
-	return found, nil
+	return found, err
 }
 
 // withParents adds the creation of missing parents before the creation of a node. Parents can be
@@ -261,12 +286,12 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 		if _, exists := m.present[path]; exists {
 			break
 		}
-		v := &visit{path: path}
-		if err := m.fetchDestination(ctx, []*visit{v}); err != nil {
+		d, err := m.dst.read(ctx, path, false)
+		if err != nil && !errors.As(err, new(*nodeError)) {
 			return nil, err
 		}
 		m.present[path] = struct{}{}
-		if v.err != nil || v.dst != nil {
+		if err != nil || d != nil {
 			break
 		}
 		s, err := m.src.read(ctx, path, m.o.ACL == ACLCopy)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -24,8 +23,8 @@ type Saved struct {
 	Overwrite bool
 }
 
-// errChanged reports that a restore has left a node alone.
-var errChanged = errors.New("a client changed it during the restore, so it was skipped")
+// ErrChanged reports that a restore or an import has left a node alone.
+var ErrChanged = errors.New("a client changed it after the comparison, so it was skipped")
 
 // OpenRestore connects to the destination. [Mirror.Copy] then restores the subtree at o.Source.Root
 // to o.Destination.Root. For etcd these are keys as in a [timetravel.Selection], and need not be
@@ -195,10 +194,6 @@ func (s *savedTree) counter(_ context.Context, abs string) (int32, error) {
 		return n.counter, nil
 	}
 	return 0, nil
-}
-
-func (s *savedTree) watch(context.Context, *changeQueue) error {
-	return fmt.Errorf("follow a saved state: %w", errors.ErrUnsupported)
 }
 
 func (s *savedTree) reserved(path string) bool { return isReserved(join(s.root, path)) }

@@ -1,7 +1,7 @@
 package mirror
 
-// A restore of etcd keys does not use the tree of a copy, because that omits keys that are not
-// paths.
+// A restore of etcd keys does not use the tree of a copy, because it selects keys by any prefix,
+// and checks their revisions.
 
 import (
 	"bytes"
@@ -255,5 +255,5 @@ func (e *etcdStore) writeUnchanged(ctx context.Context, batch []keyChange) error
 			return nil
 		}
 	}
-	return &nodeError{errChanged}
+	return &nodeError{ErrChanged}
 }

@@ -1,11 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -19,7 +19,7 @@ type Location struct {
 	Etcd    bool
 	Servers []string // host:port
 	// Root is a path. For etcd it is a prefix without the slash that separates it from the rest of
-	// the key; "" stands for all keys that begin with a slash.
+	// the key; "" stands for all keys.
 	Root     string
 	User     string // etcd only
 	Password string
@@ -152,17 +152,6 @@ func (l Location) String() string {
 // abs returns the absolute form of a relative path. For etcd too, it begins with a slash.
 func (l Location) abs(path string) string { return join("/"+strings.TrimPrefix(l.Root, "/"), path) }
 
-// overlaps reports whether the two ends share a server and one root contains the other. A copy
-// between them would copy its own output.
-func (l Location) overlaps(other Location) bool {
-	shared := func(s string) bool { return slices.Contains(other.Servers, s) }
-	if l.Etcd != other.Etcd || !slices.ContainsFunc(l.Servers, shared) {
-		return false
-	}
-	a, b := strings.TrimSuffix(l.Root, "/")+"/", strings.TrimSuffix(other.Root, "/")+"/"
-	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
-}
-
 // node is the state of a path at one end.
 type node struct {
 	data      []byte // nil for null
@@ -170,6 +159,9 @@ type node struct {
 	children  []string
 	ephemeral bool // a key of etcd is ephemeral if it has a lease
 	noKey     bool // an etcd path without a key of its own, but with keys below it
+
+	// Only a [Tree] has a parent that is merely implied, or an ACL that is only for a creation.
+	implied, defaultACL bool
 
 	version, aclVersion int32            // only ZooKeeper has them
 	counter             int32            // see source.counter
@@ -197,8 +189,23 @@ type change struct {
 	keepACL bool // create does not change the ACL of a node that exists already
 	mode    proto.CreateMode
 	ttl     int64
-	// version is that of the data or the ACL when the node was compared. Only a restore checks it.
-	version int32
+	// version is that of the data or the ACL when the node was compared. Only a guarded store
+	// checks it.
+	version   int32
+	continued bool // the next change of a [Plan] is for the same node
+}
+
+// compareChanges orders writes before removals. Parents are written first, and removed last.
+func compareChanges(a, b change) int {
+	depth := func(path string) int { return strings.Count(strings.TrimSuffix(path, "/"), "/") }
+	order := cmp.Or(cmp.Compare(depth(a.path), depth(b.path)), cmp.Compare(a.path, b.path))
+	switch {
+	case a.kind == remove && b.kind == remove:
+		return -order
+	case a.kind == remove, b.kind == remove:
+		return cmp.Compare(a.kind, b.kind)
+	}
+	return order
 }
 
 func (c *change) size() int {
@@ -214,10 +221,15 @@ func creation(path string, n *node, acl []proto.ACL) change {
 	return change{kind: create, path: path, data: n.data, acl: acl, mode: n.mode, ttl: n.ttl}
 }
 
-// failure is a node that could not be written, and the reason.
-type failure struct {
-	path string
-	err  error
+// outcome receives the result of a change: nil, or a *nodeError. An error from it ends the write.
+type outcome func(*change, error) error
+
+// report passes the result of a change to f, unless it is an error that ends the copy.
+func (f outcome) report(ch *change, err error) error {
+	if err != nil && !errors.As(err, new(*nodeError)) {
+		return err
+	}
+	return f(ch, err)
 }
 
 // source is a tree that can be read. Paths are relative to its root, which is "/". Methods may be
@@ -233,20 +245,26 @@ type source interface {
 	// counter returns the number that the next sequential child of a node gets, or 0 if there are
 	// no such numbers. The path is absolute.
 	counter(ctx context.Context, abs string) (int32, error)
-	// watch reports changed paths to f until ctx ends or the store is closed.
-	watch(ctx context.Context, f *changeQueue) error
-	// reserved reports whether a path belongs to the server itself or cannot exist.
+	// reserved reports whether a path belongs to the server itself.
 	reserved(path string) bool
 	close()
 }
 
-// store is a tree that can be written too.
+// store is a tree in a running cluster.
 type store interface {
 	source
 	// prepare creates the missing nodes above the root.
 	prepare(ctx context.Context) error
 	// write makes changes in the given order. It must not be called concurrently.
-	write(ctx context.Context, changes []change) ([]failure, error)
+	write(ctx context.Context, changes []change, done outcome) error
+	// accepts reports whether a node can be written at a path.
+	accepts(path string) bool
+	// watch reports changed paths to f until ctx ends or the store is closed.
+	watch(ctx context.Context, f *changeQueue) error
+	// flush waits until watch has reported all writes that were acknowledged before the call.
+	flush(ctx context.Context) error
+	// check returns an error if the cluster does not respond, or has gone back in time.
+	check(ctx context.Context) error
 }
 
 // nodeError is an error that concerns only one node.
@@ -255,7 +273,7 @@ type nodeError struct{ error }
 func (e *nodeError) Unwrap() error { return e.error }
 
 // errNotEmpty reports that a node was not removed, because it has children.
-var errNotEmpty = errors.New("it has children that the source does not have")
+var errNotEmpty = fmt.Errorf("it has children that the source does not have: %w", proto.ErrNotEmpty)
 
 // join returns the absolute path for a path relative to root.
 func join(root, path string) string {
@@ -276,6 +294,8 @@ func relative(root, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(path, root)
 	return rest, ok && rest[0] == '/'
 }
+
+func lastName(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
 // parent returns the parent of a relative path.
 func parent(path string) string {

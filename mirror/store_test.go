@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func TestParseLocation(t *testing.T) {
@@ -74,7 +72,7 @@ func TestRelative(t *testing.T) {
 // TestIndex checks which paths appear when a key is added, and which disappear when it is removed.
 func TestIndex(t *testing.T) {
 	x := newIndex()
-	for key, fresh := range map[string][]string{"": {"/"}, "/a/b/c": {"/a", "/a/b", "/a/b/c"}, "/x/y": {"/x", "/x/y"}} {
+	for key, fresh := range map[string][]string{"/": {"/"}, "/a/b/c": {"/a", "/a/b", "/a/b/c"}, "/x/y": {"/x", "/x/y"}} {
 		if got := x.add(key); !slices.Equal(got, fresh) {
 			t.Errorf("%q added %q, want %q", key, got, fresh)
 		}
@@ -84,12 +82,7 @@ func TestIndex(t *testing.T) {
 			t.Errorf("%q added %q, want %q", key, got, fresh)
 		}
 	}
-	for _, key := range []string{"/", "/a/", "//", "/a//b", "/./x", "/a/..", "/\x00"} {
-		assert.Nil(t, x.add(key), "%q is accepted", key)
-	}
-	keys, invalid := x.counts()
-	assert.Equal(t, 5, keys)
-	assert.Equal(t, 7, invalid)
+	assert.Equal(t, 5, x.count())
 	look := func(path string, key bool, children ...string) {
 		t.Helper()
 		k, c := x.lookup(path)
@@ -119,18 +112,11 @@ func TestIndex(t *testing.T) {
 	look("/", false)
 }
 
-// TestDeleteInvalidKey deletes the key PREFIX/, which is not a path. That must not change the root,
-// whose key is PREFIX.
-func TestDeleteInvalidKey(t *testing.T) {
-	e, queue := &etcdStore{index: newIndex()}, newChangeQueue()
-	e.index.add("")
-	e.index.add("/")
-	e.handleEvent(&clientv3.Event{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{}}, "/", queue)
-	if hasKey, _ := e.index.lookup("/"); !hasKey {
-		t.Error("the root has lost its key")
+func TestEachKeyHasItsOwnPath(t *testing.T) {
+	for _, key := range []string{"", "/", "//", "/a/", "a", "a/", "\x00", "/\x00", "/\x01a", "\x01/"} {
+		assert.Equal(t, key, suffixOf(pathOf(key)))
+		assert.NotContains(t, names(pathOf(key)), "")
 	}
-	paths, _ := queue.take()
-	assert.Empty(t, paths, "changed paths")
 }
 
 func TestParseLocationHidesPassword(t *testing.T) {

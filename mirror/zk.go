@@ -2,12 +2,14 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -44,11 +46,22 @@ type zkStore struct {
 	batch            int             // largest size of a transaction in bytes; write lowers it
 	guarded          bool            // changes fail if the node is not as it was compared
 
-	mu         sync.Mutex
-	c          *client.Client
-	queue      *changeQueue // set by watch
-	stop       context.CancelFunc
+	borrowed    bool              // the session is the caller's, so it is neither replaced nor closed
+	unconfirmed func(changes int) // see PlanOptions
+
+	c          atomic.Pointer[client.Client]
+	queue      atomic.Pointer[changeQueue] // set by watch
+	landmark   atomic.Pointer[landmark]
+	renewing   sync.Mutex
+	events     sync.Map // *client.Client -> the number of its events that have been forwarded
 	eventLoops sync.WaitGroup
+}
+
+// borrowZK returns a guarded store that uses an open session.
+func borrowZK(c *client.Client, root string) *zkStore {
+	z := &zkStore{root: root, batch: batchBytes, guarded: true, borrowed: true}
+	z.c.Store(c)
+	return z
 }
 
 // openZK connects to a ZooKeeper cluster and adds the identities.
@@ -75,8 +88,8 @@ func openZK(
 	if err != nil {
 		return nil, fmt.Errorf("%v: %w", l, err)
 	}
-	z.c = c
-	z.forwardEvents(c, nil)
+	z.c.Store(c)
+	z.forwardEvents(c)
 	return z, nil
 }
 
@@ -117,75 +130,78 @@ func (z *zkStore) closeSession(c *client.Client) {
 	_ = c.Close(ctx)
 }
 
-// forwardEvents reads the events of a session and reports them to f, or to z.queue if f is nil. It
-// reads them even if there is no queue, because a full event channel would delay replies.
-func (z *zkStore) forwardEvents(c *client.Client, f *changeQueue) {
+// forwardEvents reads the events of a session and reports them to z.queue. It reads them even if
+// there is no queue, because a full event channel would delay replies.
+func (z *zkStore) forwardEvents(c *client.Client) {
+	count := new(atomic.Uint64)
+	z.events.Store(c, count)
 	z.eventLoops.Go(func() {
-		lost := false
+		defer z.events.Delete(c)
+		var lost time.Time
 		for e := range c.Events() {
-			f := f
-			if f == nil {
-				z.mu.Lock()
-				f = z.queue
-				z.mu.Unlock()
-			}
-			if f == nil {
-				continue
-			}
-			switch {
-			case e.Path == "" && e.State == client.Connecting:
-				lost = true
-			// The client has set the persistent watches again, but there are no events for changes
-			// made while it was disconnected.
-			case e.Path == "" && lost:
-				lost = false
-				f.resync()
+			switch f := z.queue.Load(); {
+			case f == nil:
 			case e.Path != "":
 				if path, ok := relative(z.root, e.Path); ok {
 					f.add(path)
 				}
+			case e.State == client.Connecting:
+				lost = time.Now()
+			// The client has set the persistent watches again, but there are no events for changes
+			// made while it was disconnected.
+			case e.State == client.Connected && !lost.IsZero():
+				f.resync(lost)
 			}
+			count.Add(1)
 		}
 	})
 }
 
-// session returns the current session.
-func (z *zkStore) session() *client.Client {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	return z.c
+// forwarded returns the number of events that have been read from a session.
+func (z *zkStore) forwarded(c *client.Client) uint64 {
+	if count, open := z.events.Load(c); open {
+		return count.(*atomic.Uint64).Load()
+	}
+	return c.Queued()
 }
 
-// renew replaces the expired session old and sets the watch again.
+// session returns the current session.
+func (z *zkStore) session() *client.Client { return z.c.Load() }
+
+// renew makes one attempt to replace the session old and to set the watch again.
 func (z *zkStore) renew(ctx context.Context, old *client.Client) error {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if z.c != old {
+	z.renewing.Lock()
+	defer z.renewing.Unlock()
+	if z.session() != old {
 		return nil
 	}
-	deadline := time.Now().Add(z.reconnectTimeout)
-	for {
-		c, err := z.connect(ctx)
-		if err == nil {
-			f := z.queue
-			z.forwardEvents(c, f)
-			if f != nil {
-				err = c.AddWatch(ctx, z.root, proto.AddWatchRecursive)
-			}
-			if err == nil {
-				z.closeSession(old)
-				z.c = c
-				if f != nil {
-					f.resync()
-				}
-				return nil
-			}
-			z.closeSession(c)
-		}
-		if !errors.Is(err, proto.ErrConnectionLoss) || time.Now().After(deadline) {
-			return err
-		}
-		if !sleep.For(ctx, time.Second) {
+	c, err := z.connect(ctx)
+	if err != nil {
+		return err
+	}
+	z.forwardEvents(c)
+	f := z.queue.Load()
+	if f != nil {
+		err = cmp.Or(z.checkHistory(ctx, c), c.AddWatch(ctx, z.root, proto.AddWatchRecursive))
+	}
+	if err != nil {
+		z.closeSession(c)
+		return err
+	}
+	z.c.Store(c)
+	z.closeSession(old)
+	if f != nil {
+		f.resync(time.Now())
+	}
+	return nil
+}
+
+// renewPatiently calls renew until it reaches a server, or the reconnect timeout has passed.
+func (z *zkStore) renewPatiently(ctx context.Context, old *client.Client) error {
+	for deadline := time.Now().Add(z.reconnectTimeout); ; {
+		err := z.renew(ctx, old)
+		if !errors.Is(err, proto.ErrConnectionLoss) || time.Now().After(deadline) ||
+			!sleep.For(ctx, time.Second) {
 			return err
 		}
 	}
@@ -204,8 +220,10 @@ func (z *zkStore) do(ctx context.Context, f func(*client.Client) error) error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, proto.ErrSessionExpired):
-			if err := z.renew(ctx, c); err != nil {
+		case errors.Is(err, proto.ErrSessionExpired) && z.borrowed:
+			return err
+		case errors.Is(err, proto.ErrSessionExpired), c != z.session():
+			if err := z.renewPatiently(ctx, c); err != nil {
 				return err
 			}
 			try = 0
@@ -227,14 +245,15 @@ func (z *zkStore) do(ctx context.Context, f func(*client.Client) error) error {
 }
 
 func (z *zkStore) begin(ctx context.Context) (int, error) {
-	if err := z.do(ctx, func(c *client.Client) error { return c.Sync(ctx, z.root) }); err != nil {
-		var nodeErr *nodeError
-		if !errors.As(err, &nodeErr) {
-			return 0, err
-		}
+	err := z.do(ctx, func(c *client.Client) error { return z.checkHistory(ctx, c) })
+	if err != nil && !errors.As(err, new(*nodeError)) {
+		return 0, err
 	}
 	total := -1
-	err := z.do(ctx, func(c *client.Client) error {
+	if z.borrowed { // old servers close the connection at the next request
+		return total, nil
+	}
+	err = z.do(ctx, func(c *client.Client) error {
 		n, err := c.Descendants(ctx, z.root)
 		if err == nil {
 			total = n + 1
@@ -262,6 +281,7 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		}
 		data, stat, err := c.Get(ctx, abs, false)
 		aclErr := both.Wait()
+		z.recordLandmark(abs, &stat)
 		n.data, n.ephemeral = data, stat.EphemeralOwner != 0
 		n.version, n.aclVersion, n.counter = stat.Version, stat.Aversion, counterOf(&stat)
 		if err == nil && stat.NumChildren > 0 {
@@ -322,50 +342,54 @@ func (z *zkStore) createParent(ctx context.Context, n client.Create) error {
 	return nil
 }
 
-func (z *zkStore) write(ctx context.Context, changes []change) ([]failure, error) {
-	var failed []failure
-	var acls []change
+func (z *zkStore) write(ctx context.Context, changes []change, done outcome) error {
 	for len(changes) > 0 {
 		var ops []client.Op
-		size, n, before := 0, 0, len(acls)
-		for n < len(changes) && len(ops) < batchOps {
+		size, n := 0, 0
+		for ; n < min(len(changes), batchOps); n++ {
 			ch := &changes[n]
-			if len(ops) > 0 && size+ch.size() > z.batch {
+			if n > 0 && size+len(z.root)+ch.size() > z.batch {
 				break
 			}
-			size += ch.size()
-			n++
-			if ch.kind == setACL {
-				acls = append(acls, *ch)
-				continue
+			size += len(z.root) + ch.size()
+			if ch.kind != setACL {
+				ops = append(ops, z.op(ch))
 			}
-			ops = append(ops, z.op(ch))
 		}
-		batch := changes[:n]
-		if len(ops) == 0 {
-			changes = changes[n:]
-			continue
+		var err error
+		if len(ops) > 0 {
+			err = z.send(ctx, len(ops), func(c *client.Client) error { return c.Multi(ctx, ops) })
 		}
-		err := z.do(ctx, func(c *client.Client) error { return c.Multi(ctx, ops) })
-		var nodeErr *nodeError
+		refused := errors.As(err, new(*nodeError))
+		switch {
 		// The server's jute.maxbuffer may be small, so try again with smaller transactions.
-		if errors.As(err, &nodeErr) && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1 {
+		case refused && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1:
 			z.batch = size / 2
-			acls = acls[:before]
 			continue
-		}
-		changes = changes[n:]
-		if errors.As(err, &nodeErr) {
-			var f []failure
-			f, err = z.applyOneByOne(ctx, batch)
-			failed = append(failed, f...)
+		case refused:
+			err = z.applyOneByOne(ctx, changes[:n], done)
+		case err == nil:
+			err = z.finishBatch(ctx, changes[:n], done)
 		}
 		if err != nil {
-			return failed, err
+			return err
 		}
+		changes = changes[n:]
 	}
-	f, err := z.setACLs(ctx, acls)
-	return append(failed, f...), err
+	return nil
+}
+
+// send is like do, for a request with n changes.
+func (z *zkStore) send(ctx context.Context, n int, f func(*client.Client) error) error {
+	return z.do(ctx, func(c *client.Client) error {
+		err := f(c)
+		lost, ok := errors.AsType[*client.ConnectionError](err)
+		unknown := (ok && lost.Lost) || (err != nil && ctx.Err() != nil)
+		if unknown && z.unconfirmed != nil {
+			z.unconfirmed(n)
+		}
+		return err
+	})
 }
 
 // op converts a change to an operation of a transaction.
@@ -396,23 +420,15 @@ func (z *zkStore) expectedVersion(ch *change) int32 {
 }
 
 // applyOneByOne makes each change in its own request, after the common transaction has failed.
-func (z *zkStore) applyOneByOne(ctx context.Context, changes []change) ([]failure, error) {
-	var failed []failure
+func (z *zkStore) applyOneByOne(ctx context.Context, changes []change, done outcome) error {
 	for i := range changes {
 		ch := &changes[i]
-		if ch.kind == setACL {
-			continue
-		}
-		err := z.do(ctx, func(c *client.Client) error { return z.applyChange(ctx, c, ch) })
-		var nodeErr *nodeError
-		switch {
-		case errors.As(err, &nodeErr):
-			failed = append(failed, failure{ch.path, err})
-		case err != nil:
-			return failed, err
+		err := z.send(ctx, 1, func(c *client.Client) error { return z.applyChange(ctx, c, ch) })
+		if err := done.report(ch, err); err != nil {
+			return err
 		}
 	}
-	return failed, nil
+	return nil
 }
 
 // applyChange makes a single change. A create overwrites an existing node unless z is guarded, and
@@ -463,67 +479,56 @@ func checkApplied(ctx context.Context, c *client.Client, abs string, ch *change)
 	hasData := ch.kind == setACL || bytes.Equal(data, ch.data)
 	hasACL := ch.kind == setData || mayBeSameACL(ch.acl, acl)
 	if err == nil && (ch.kind == remove || !hasData || !hasACL) {
-		return &nodeError{errChanged}
+		return &nodeError{ErrChanged}
 	}
 	return err
 }
 
-// setACLs changes ACLs in separate requests, because a multi cannot contain setACL.
-func (z *zkStore) setACLs(ctx context.Context, changes []change) (failed []failure, err error) {
-	var mu sync.Mutex
-	var group errgroup.Group
-	group.SetLimit(batchOps / 4)
-	for _, ch := range changes {
-		group.Go(func() error {
-			err := z.do(ctx, func(c *client.Client) error { return z.applyChange(ctx, c, &ch) })
-			var nodeErr *nodeError
-			if errors.As(err, &nodeErr) {
-				mu.Lock()
-				failed = append(failed, failure{ch.path, err})
-				mu.Unlock()
-				return nil
-			}
-			return err
-		})
+// finishBatch changes the ACLs of a batch whose transaction has succeeded, because a multi cannot
+// contain setACL. Then it reports all changes of the batch.
+func (z *zkStore) finishBatch(ctx context.Context, batch []change, done outcome) (first error) {
+	errs := make([]error, len(batch))
+	var requests sync.WaitGroup
+	for i := range batch {
+		if ch := &batch[i]; ch.kind == setACL {
+			requests.Go(func() {
+				errs[i] = z.send(ctx, len(batch), func(c *client.Client) error {
+					return z.applyChange(ctx, c, ch)
+				})
+			})
+		}
 	}
-	err = group.Wait()
-	return failed, err
+	requests.Wait()
+	for i := range batch {
+		first = cmp.Or(first, done.report(&batch[i], errs[i]))
+	}
+	return first
 }
 
 func (z *zkStore) watch(ctx context.Context, f *changeQueue) error {
-	z.mu.Lock()
-	z.queue = f
-	z.mu.Unlock()
+	z.queue.Store(f)
 	err := z.do(ctx, func(c *client.Client) error {
 		return c.AddWatch(ctx, z.root, proto.AddWatchRecursive)
 	})
 	if err != nil {
 		return fmt.Errorf("set a persistent recursive watch, which needs ZooKeeper 3.6: %w", err)
 	}
-	ctx, z.stop = context.WithCancel(ctx)
-	z.eventLoops.Go(func() { z.renewLoop(ctx) })
 	return nil
 }
 
-// renewLoop renews the session when it expires. Without it, only a failing request would do so, and
-// following may send none.
-func (z *zkStore) renewLoop(ctx context.Context) {
-	for ctx.Err() == nil {
-		c := z.session()
-		for c.State().Alive() {
-			if !sleep.For(ctx, time.Second) {
-				return
-			}
-		}
-		if err := z.renew(ctx, c); err != nil {
-			if !sleep.For(ctx, time.Second) {
-				return
-			}
-		}
-	}
+func (z *zkStore) reserved(path string) bool {
+	return z.session().Root() == "" && isReserved(join(z.root, path))
 }
 
-func (z *zkStore) reserved(path string) bool { return isReserved(join(z.root, path)) }
+func (z *zkStore) accepts(path string) bool {
+	return path == "/" || (!z.reserved(path) && client.CheckPath(path) == nil)
+}
+
+// hasQuotas reports whether the server is known to have quotas at or below the root.
+func (z *zkStore) hasQuotas(ctx context.Context) bool {
+	stat, err := z.syncedStat(ctx, join("/zookeeper/quota", z.root))
+	return err == nil && stat.NumChildren > 0
+}
 
 // isReserved reports whether a path is /zookeeper or below it.
 func isReserved(abs string) bool {
@@ -531,9 +536,6 @@ func isReserved(abs string) bool {
 }
 
 func (z *zkStore) close() {
-	if z.stop != nil {
-		z.stop()
-	}
 	z.closeSession(z.session())
 	z.eventLoops.Wait()
 }

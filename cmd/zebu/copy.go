@@ -44,11 +44,13 @@ Progress and errors go to standard error. Standard output receives the steps of
 Exit codes:
 
     0  copied, or equal
-    1  there are differences, or some nodes could not be copied
+    1  there are differences, or a node or sequence counter could not be copied
     2  invalid command line
-    3  the source does not exist
+    3  the source does not exist, or its prefix has no keys
     6  the source or destination cannot be reached
-  130  interrupted before the copy was complete. Ctrl-C stops --follow with exit code 0`
+  130  interrupted before the copy was complete
+
+At Ctrl-C, --follow copies the pending changes, compares, and exits with 0 or 1.`
 
 // copyFlags are the flags of 'zebu copy'.
 type copyFlags struct {

@@ -205,6 +205,13 @@ func (s *session) SessionID() proto.SessionID {
 	return s.id
 }
 
+// LastZxid returns the highest zxid that the session has seen.
+func (s *session) LastZxid() proto.Zxid {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastZxid
+}
+
 // Connected waits until there is a connection or ctx ends. It does not give up when connecting
 // fails.
 func (s *session) Connected(ctx context.Context) error {

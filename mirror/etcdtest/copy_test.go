@@ -220,12 +220,12 @@ func TestForeignKeys(t *testing.T) {
 	assert.Equal(t, want, got)
 	assert.EqualValues(t, 2, p.Unmappable)
 	assert.EqualValues(t, 1, p.Ephemerals)
-	assert.Empty(t, bad)
+	assert.Len(t, bad, 2)
 	p, found := run(t, options(t, "etcd://"+etcd+"?prefix=svc", zebu+"/svc"), true)
 	assert.Zero(t, p.Differences, "differences: %q", found)
 	// A copy from etcd to etcd copies only keys. It does not create keys for parents.
 	run(t, options(t, "etcd://"+etcd+"?prefix=svc", "etcd://"+etcd+"/other"), false)
-	if got, want := keys(t, e, "/other"), (map[string]string{"": "svc", "/a/b/c": "svc/a/b/c", "/a-b": "svc/a-b"}); !maps.Equal(got, want) {
+	if got, want := keys(t, e, "/other"), (map[string]string{"": "svc", "/a/b/c": "svc/a/b/c", "/a-b": "svc/a-b", "/a/": "svc/a/", "//x": "svc//x"}); !maps.Equal(got, want) {
 		t.Errorf("etcd to etcd: %q, want %q", got, want)
 	}
 }

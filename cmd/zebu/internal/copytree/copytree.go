@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"zebu/internal/sys/exit"
@@ -67,6 +69,7 @@ func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) (err error) {
 	defer stop()
 	j.out, j.progress, j.start = terminal.Writer(stdout), ui.NewProgress(stderr), time.Now()
 	j.Options.Report, j.Options.Warn = j.printStep, j.warn
+	j.Options.Notify = func(text string) { j.progress.Println("zebu: " + text) }
 	defer func() { err = cmp.Or(err, j.Restore.close()) }()
 	m, err := j.open(ctx)
 	if err != nil {
@@ -102,20 +105,27 @@ func (j *Job) warn(path string, err error) {
 	if j.warnings <= maxWarnings {
 		hint := copyHint(err)
 		if j.Restore != nil {
-			path, hint = ui.Word(path), restoreHint(err)
+			hint = restoreHint(err)
 		}
-		j.progress.Println(fmt.Sprintf("zebu: %s: %v%s", path, err, hint))
+		j.progress.Println(fmt.Sprintf("zebu: %s: %v%s", j.quote(path), err, hint))
 	} else if j.warnings == maxWarnings+1 {
 		j.progress.Println("zebu: more nodes failed; their names are not printed")
 	}
 }
 
+// quote quotes a path if necessary, because keys can contain any bytes.
+func (j *Job) quote(path string) string {
+	if j.Restore == nil && utf8.ValidString(path) && !strings.ContainsFunc(path, unicode.IsControl) {
+		return path
+	}
+	return ui.Word(path)
+}
+
 // printStep prints a step of a dry run, or a difference.
 func (j *Job) printStep(s mirror.Step) {
 	j.progress.Clear()
-	// A restore has whole keys, which can contain any bytes.
-	if j.Restore != nil && (!j.JSON || !utf8.ValidString(s.Path)) {
-		s.Path = ui.Word(s.Path)
+	if !j.JSON || !utf8.ValidString(s.Path) {
+		s.Path = j.quote(s.Path)
 	}
 	if j.JSON {
 		// Writing the summary reports the error.
@@ -150,21 +160,28 @@ func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error
 	if r := j.Restore; r != nil {
 		s.Source, s.Zxid = r.Dir, r.state.Zxid.String()
 	}
+	if done.Following { // a signal is the normal way to stop, and does not explain an error
+		ctx = context.WithoutCancel(ctx)
+	}
 	code := 0
 	switch {
 	case err != nil && ctx.Err() != nil:
 		s.Result, code = "interrupted", ExitInterrupted
 	case err != nil:
 		s.Result, s.Error = "failed", err.Error()
-	case done.Failed > 0, j.Restore != nil && done.CountersBehind > 0:
+	case done.Failed > 0, done.Differences == 0 && done.CountersBehind > 0:
 		s.Result, code = "incomplete", exit.Unexpected
-	case j.Verify && done.Differences > 0:
+	case done.Differences > 0:
 		s.Result, code = "different", exit.Unexpected
 	case j.Verify:
 		s.Result = "equal"
 	}
 	if err == nil || done.Visited > 0 {
 		j.progress.Println(summaryText(s))
+	}
+	if s.Mode == "restore" && done.Created > 0 && !j.Options.Destination.Etcd {
+		j.progress.Println("Restart the clients that watched these nodes: the deletion ended their " +
+			"watches.")
 	}
 	if j.JSON {
 		if werr := json.NewEncoder(j.out).Encode(s); werr != nil {

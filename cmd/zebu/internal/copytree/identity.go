@@ -121,7 +121,8 @@ func copyHint(err error) string {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --src-auth or --dst-auth)"
 	case errors.Is(err, proto.ErrInvalidACL):
-		return " (the destination does not support the scheme; use --acl=open or --acl=skip)"
+		return " (the destination does not support the scheme; enable its authProvider there, as " +
+			"at the source)"
 	}
 	return ""
 }
@@ -135,8 +136,6 @@ func restoreHint(err error) string {
 		return " (set the user with --etcd-user)"
 	case errors.Is(err, proto.ErrUnimplemented):
 		return " (TTL nodes need extendedTypesEnabled=true)"
-	case errors.Is(err, proto.ErrInvalidACL):
-		return " (the destination does not support the scheme)"
 	}
 	return copyHint(err)
 }

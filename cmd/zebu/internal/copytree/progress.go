@@ -38,6 +38,9 @@ func (j *Job) showProgress(ctx context.Context, current func() mirror.Progress) 
 // progressText returns the progress line: what was done, the speed since the previous line, and the
 // remaining time.
 func progressText(mode string, now, before mirror.Progress, d time.Duration) string {
+	if now.SourceLost {
+		return fmt.Sprintf("%s: the source is lost; lag at least %ds", mode, max(1, now.LagMillis/1000))
+	}
 	if now.Following {
 		return fmt.Sprintf("following: %d changes, %d pending, lag %.1fs, "+
 			"%d created, %d updated, %d deleted, %d failed",
@@ -91,10 +94,10 @@ func summaryText(s Summary) string {
 		text string
 	}{
 		{s.Failed, "could not be copied"},
+		{s.Unmappable, "have names that the destination cannot have; see --exclude"},
 		{s.Ephemerals,
 			"ephemeral nodes (or keys with a lease) omitted; --ephemerals copies them as " +
 				"persistent nodes"},
-		{s.Unmappable, "keys omitted, because they are not valid paths"},
 		{s.Kept, "not deleted, because they have children that the source does not have"},
 		{s.Extra, "subtrees exist only at the destination"},
 		{s.Differing, "differ, and were left as they are; see --overwrite"},
@@ -104,6 +107,12 @@ func summaryText(s Summary) string {
 		if note.n > 0 {
 			fmt.Fprintf(&b, "\n  %d %s", note.n, note.text)
 		}
+	}
+	if s.Mode == "follow" && s.Differences > 0 {
+		fmt.Fprintf(&b, "\n  %d differences remain", s.Differences)
+	}
+	if s.Quotas {
+		b.WriteString("\n  the source has quotas, which are not copied; see listquota and setquota")
 	}
 	if s.Pending > 0 {
 		fmt.Fprintf(&b, "\n  %d changes were not copied", s.Pending)

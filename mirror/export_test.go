@@ -1,0 +1,5 @@
+package mirror
+
+import "time"
+
+func init() { checkInterval = 10 * time.Millisecond }

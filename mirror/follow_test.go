@@ -1,0 +1,143 @@
+package mirror_test
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"zebu/internal/client"
+	"zebu/internal/dev/tcpproxy"
+	"zebu/internal/dev/wait"
+	"zebu/mirror"
+	"zebu/zebutest"
+)
+
+func open(t *testing.T, o mirror.Options, src, dst string) *mirror.Mirror {
+	var err error
+	o.Source, err = mirror.ParseLocation(src)
+	require.NoError(t, err)
+	o.Destination, err = mirror.ParseLocation(dst)
+	require.NoError(t, err)
+	o.ACL, o.Patience = mirror.ACLCopy, time.Minute
+	m, err := mirror.Open(t.Context(), o)
+	require.NoError(t, err)
+	t.Cleanup(m.Close)
+	return m
+}
+
+// follow follows until the first pass is complete. done receives the result of Follow.
+func follow(t *testing.T, m *mirror.Mirror) (stop func(), done chan error) {
+	ctx, stop := context.WithCancel(t.Context())
+	done = make(chan error, 1)
+	go func() { done <- m.Follow(ctx, 0) }()
+	wait.Until(t, "the first pass", func() bool { return m.Progress().Following })
+	return stop, done
+}
+
+// startSwitch returns an address that leads to target, and a function that changes the target.
+func startSwitch(t *testing.T, target string) (addr string, set func(string)) {
+	var current atomic.Value
+	current.Store(target)
+	p := tcpproxy.Start(t, func(ctx context.Context, c net.Conn) {
+		if target := current.Load().(string); target != "" {
+			_ = tcpproxy.Forward(ctx, c, target)
+		}
+		c.Close()
+	})
+	return p.Addr(), func(target string) {
+		current.Store(target)
+		p.Disconnect()
+	}
+}
+
+func TestStoppedFollowCopiesPendingChangesAndCompares(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/s/a=1")
+	m := open(t, mirror.Options{}, addr+"/s", addr+"/d")
+	stop, done := follow(t, m)
+	_, err := c.Set(t.Context(), "/d/a", []byte("client"), client.AnyVersion)
+	require.NoError(t, err)
+	createNodes(t, c, "/d/own=2", "/s/late=3")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/a=client", "/d/late=3", "/d/own=2"}, tree(t, c, "/d"))
+	assert.EqualValues(t, 1, m.Progress().Differences)
+}
+
+func TestFollowReportsLostAndOlderSource(t *testing.T) {
+	a, src := startServer(t)
+	old, older := startServer(t)
+	b, dst := startServer(t)
+	createNodes(t, old, "/s=")
+	createNodes(t, a, "/s=", "/s/a=1")
+	addr, set := startSwitch(t, src)
+	m := open(t, mirror.Options{}, addr+"/s", dst+"/d")
+	_, done := follow(t, m)
+	set("")
+	wait.Until(t, "the loss", func() bool { return m.Progress().SourceLost })
+	assert.Positive(t, m.Progress().LagMillis)
+	set(older)
+	assert.ErrorIs(t, <-done, mirror.ErrWentBack)
+	assert.Equal(t, []string{"/d/a=1"}, tree(t, b, "/d"))
+}
+
+func TestFollowKeys(t *testing.T) {
+	endpoints := zebutest.Start(t).EtcdEndpoints()
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	require.NoError(t, err)
+	defer c.Close()
+	put := func(key string) {
+		_, err := c.Put(t.Context(), key, "")
+		require.NoError(t, err)
+	}
+	m := open(t, mirror.Options{}, "etcd://"+endpoints[0]+"/s", "etcd://"+endpoints[0]+"/d")
+	stop, done := follow(t, m) // it waits for the first key
+	put("/s//\xff/")
+	put("/unrelated")
+	stop()
+	require.NoError(t, <-done)
+	assert.EqualValues(t, 1, m.Progress().Created)
+	assert.Zero(t, m.Progress().Differences)
+
+	addr, set := startSwitch(t, endpoints[0])
+	_, done = follow(t, open(t, mirror.Options{}, "etcd://"+addr+"/s", "etcd://"+endpoints[0]+"/d"))
+	set(zebutest.Start(t).EtcdEndpoints()[0])
+	assert.ErrorIs(t, <-done, mirror.ErrWentBack)
+}
+
+func TestOverlapWithOtherName(t *testing.T) {
+	c, addr := startServer(t)
+	_, empty := startServer(t)
+	_, twin := startServer(t) // its root has the same metadata
+	createNodes(t, c, "/a=", "/a/b=")
+	alias := strings.Replace(addr, "127.0.0.1", "localhost", 1)
+	for _, o := range []mirror.Options{{DryRun: true}, {}} {
+		assert.ErrorContains(t, open(t, o, addr+"/a", alias+"/a/b/c").Copy(t.Context()), "overlap in")
+		assert.NoError(t, open(t, o, empty, twin).Copy(t.Context()))
+		if o.DryRun {
+			assert.Equal(t, "/0000000001", enqueue(t, c, "/"), "a dry run creates no probe")
+		}
+	}
+	assert.Equal(t, []string{"/0000000001=", "/a=", "/a/b="}, tree(t, c, "/"))
+}
+
+func TestOmissionsAreReported(t *testing.T) {
+	c, src := startServer(t)
+	_, dst := startServer(t)
+	createNodes(t, c, "/s=", "/s/zookeeper=1", "/s/ids=", "/zookeeper/quota/s=", "/zookeeper/quota/s/x=")
+	consume(t, c, "/s/ids", 5)
+	p, _ := run(t, mirror.Options{CounterSteps: -1}, src+"/s", dst, (*mirror.Mirror).Copy)
+	assert.EqualValues(t, 1, p.Failed, "/zookeeper")
+	assert.True(t, p.Quotas)
+	o := mirror.Options{Exclude: []string{"zookeeper"}}
+	_, found := run(t, o, src+"/s", dst, (*mirror.Mirror).Compare)
+	assert.Equal(t, []string{"counter /ids"}, found)
+}
