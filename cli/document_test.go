@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
+	"zebu/mirror"
 	"zebu/proto"
 )
 
@@ -44,16 +45,16 @@ func randomPath(r *rand.Rand) string {
 	}
 }
 
-func exportFileOf(nodes map[string]content) exportFile {
+func exportFileOf(nodes mirror.Tree) exportFile {
 	doc := exportFile{Root: "/app"}
 	for _, p := range slices.Sorted(maps.Keys(nodes)) {
-		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], true))
+		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p]))
 	}
 	return doc
 }
 
 // checkExported writes an export, reads it again, and compares the contents.
-func checkExported(t *testing.T, want map[string]content) {
+func checkExported(t *testing.T, want mirror.Tree) {
 	t.Helper()
 	for _, format := range []string{"json", "yaml"} {
 		text, err := encode(exportFileOf(want), format)
@@ -66,15 +67,15 @@ func checkExported(t *testing.T, want map[string]content) {
 	}
 }
 
-func checkNodes(t *testing.T, how string, want, got map[string]content) {
+func checkNodes(t *testing.T, how string, want, got mirror.Tree) {
 	t.Helper()
 	assert.Len(t, got, len(want), "%s: nodes", how)
 	for p, n := range want {
-		if !bytes.Equal(got[p].data, n.data) || (got[p].data == nil) != (n.data == nil) {
-			t.Errorf("%s: %q: %q, want %q", how, p, got[p].data, n.data)
+		if !bytes.Equal(got[p].Data, n.Data) || (got[p].Data == nil) != (n.Data == nil) {
+			t.Errorf("%s: %q: %q, want %q", how, p, got[p].Data, n.Data)
 		}
-		if n.acl != nil && !slices.Equal(got[p].acl, n.acl) {
-			t.Errorf("%s: %q: ACL %v, want %v", how, p, got[p].acl, n.acl)
+		if n.ACL != nil && !slices.Equal(got[p].ACL, n.ACL) {
+			t.Errorf("%s: %q: ACL %v, want %v", how, p, got[p].ACL, n.ACL)
 		}
 	}
 }
@@ -82,11 +83,11 @@ func checkNodes(t *testing.T, how string, want, got map[string]content) {
 // TestExportIsComplete checks that an export preserves all data, names and ACLs.
 func TestExportIsComplete(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range 60 {
-		nodes := map[string]content{}
-		for range 20 {
+	for range 25 {
+		nodes := mirror.Tree{}
+		for range 2 * r.IntN(50) {
 			id := string(randomData(r))
-			nodes[randomPath(r)] = content{data: randomData(r), acl: []proto.ACL{{Perms: r.Int32N(32), ID: proto.ID{Scheme: "x509", ID: id}}}}
+			nodes[randomPath(r)] = mirror.Node{Data: randomData(r), ACL: []proto.ACL{{Perms: r.Int32N(32), ID: proto.ID{Scheme: "x509", ID: id}}}}
 		}
 		checkExported(t, nodes)
 		if t.Failed() {
@@ -97,12 +98,12 @@ func TestExportIsComplete(t *testing.T) {
 	for i := range random {
 		random[i] = byte(r.Uint32())
 	}
-	checkExported(t, map[string]content{
-		"/binary": {data: random},
-		"/line":   {data: bytes.Repeat([]byte("a long line "), 1<<18/12)},
-		"/lines":  {data: bytes.Repeat([]byte("\ta line\r\n"), 1<<18/9)},
-		"/short":  {data: bytes.Repeat([]byte("a\n"), 1<<17)},
-		"/quotes": {data: bytes.Repeat([]byte(`"\`), 1<<17)},
+	checkExported(t, mirror.Tree{
+		"/binary": {Data: random},
+		"/line":   {Data: bytes.Repeat([]byte("a long line "), 1<<18/12)},
+		"/lines":  {Data: bytes.Repeat([]byte("\ta line\r\n"), 1<<18/9)},
+		"/short":  {Data: bytes.Repeat([]byte("a\n"), 1<<17)},
+		"/quotes": {Data: bytes.Repeat([]byte(`"\`), 1<<17)},
 	})
 }
 
@@ -115,7 +116,7 @@ func FuzzExport(f *testing.F) {
 		if client.CheckPath(path) != nil {
 			path = "/"
 		}
-		checkExported(t, map[string]content{path: {data: data}})
+		checkExported(t, mirror.Tree{path: {Data: data}})
 	})
 }
 
@@ -126,9 +127,9 @@ func TestReleasedExports(t *testing.T) {
 	require.NoError(t, err)
 	var data map[string][]byte
 	require.NoError(t, json.Unmarshal(text, &data))
-	want := map[string]content{}
+	want := mirror.Tree{}
 	for p := range data {
-		want[p] = content{data: data[p]}
+		want[p] = mirror.Node{Data: data[p]}
 	}
 	for _, file := range []string{"testdata/released.json", "testdata/released.yaml"} {
 		text, err := os.ReadFile(file)
@@ -168,12 +169,12 @@ func TestExportsOfOthers(t *testing.T) {
 		_, nodes, err := decode([]byte(text))
 		if want == "" {
 			if err == nil {
-				t.Errorf("%s: %q, want an error", text, nodes["/"].data)
+				t.Errorf("%s: %q, want an error", text, nodes["/"].Data)
 			}
 			continue
 		}
-		if err != nil || string(nodes["/"].data) != want {
-			t.Errorf("%s: %q %v, want %q", text, nodes["/"].data, err, want)
+		if err != nil || string(nodes["/"].Data) != want {
+			t.Errorf("%s: %q %v, want %q", text, nodes["/"].Data, err, want)
 		}
 	}
 }
@@ -189,29 +190,34 @@ func TestRefusedExports(t *testing.T) {
 		"/a=b\n/c=d\n": "line 1: the file is a single value",
 		"<node/>":      "line 1: the file is a single value",
 		"\x89PNG\r\n":  "line 1: the text is not valid UTF-8",
-		"root: /a\nnodes:\n- {path: /, data: caf\xe9}\n": "line 3: the text is not valid UTF-8",
-		`[{"path": "/app", "data": "aGVsbG8="}]`:         "line 1: the file is a list, but must be an object with root and nodes",
-		"{\n \"/app\": \"hello\"\n}":                     `line 2: the file has "/app", but can have only root and nodes`,
-		`{"root": "/app"}`:                               `the file has no "nodes"`,
-		`{"root": "/app", "nodes": {"/": "x"}}`:          "nodes is an object, but must be a list",
-		`{"root": "/app", "nodes": null}`:                "nodes is empty, but must be a list",
-		`{"root": ["/app"], "nodes": []}`:                "root is a list, but must be text",
-		`{"root": "/app", "nodes": ["/a"]}`:              "a node is a single value, but must be an object with path, data, base64 and acl",
-		`{"root": "/app", "nodes": [{"data": "x"}]}`:     `a node has no "path"`,
-		node + `"value": "x"}]}`:                         `a node has "value"`,
-		node + `"data": {"a": 1}}]}`:                     "data is an object, but must be text",
-		node + `"acl": "world:anyone:r"}]}`:              "acl is a single value, but must be a list",
-		node + `"acl": ["world:anyone:r"]}]}`:            "an ACL entry is a single value",
-		node + `"data": "a", "data": "b"}]}`:             "line 1: ",
-		node + `"data": "\ud83d"}]}`:                     "line 1: ",
-		node + "\"data\": \"a\nb\"}]}":                   "line 1: a line break",
-		node + `"data": "x"}]} {}`:                       "line 1: invalid character '{' after",
-		node + "\n\"data\": \"x\"":                       "line 2: unexpected end",
-		"root: /a\nnodes:\n- path: /\n  path: /b\n":      "line 4: ",
-		"x: &x {nodes: 5}\nroot: /a\n<<: *x\n":           "line 1: ",
-		"<<: {nodes: 5}\nroot: /a\n":                     "line 1: unexpected value",
-		"root: /a\nnodes: []\n---\nroot: /b\n":           "line 3: an export must have only one document",
-		"root: /a\nnodes: [\n":                           "line ",
+		"root: /a\nnodes:\n- {path: /, data: caf\xe9}\n":         "line 3: the text is not valid UTF-8",
+		`[{"path": "/app", "data": "aGVsbG8="}]`:                 "line 1: the file is a list, but must be an object with root and nodes",
+		"{\n \"/app\": \"hello\"\n}":                             `line 2: the file has "/app", but can have only root and nodes`,
+		`{"root": "/app"}`:                                       `the file has no "nodes"`,
+		`{"root": "/app", "nodes": {"/": "x"}}`:                  "nodes is an object, but must be a list",
+		`{"root": "/app", "nodes": null}`:                        "nodes is empty, but must be a list",
+		`{"root": ["/app"], "nodes": []}`:                        "root is a list, but must be text",
+		`{"root": "/app", "nodes": ["/a"]}`:                      "a node is a single value, but must be an object with path, data, base64, acl,",
+		`{"root": "/app", "nodes": [{"data": "x"}]}`:             `a node has no "path"`,
+		node + `"acl": []}]}`:                                    "at least one entry",
+		node + `"defaultAcl": []}]}`:                             "at least one entry",
+		node + `"counter": -1}]}`:                                "must not be negative",
+		node + `"acl": [{"scheme": "world", "id": "anyone"}]}]}`: `has no "perms"`,
+		node + `"acl": [{"scheme": "auth", "perms": null}]}]}`:   "perms is empty",
+		node + `"value": "x"}]}`:                                 `a node has "value"`,
+		node + `"data": {"a": 1}}]}`:                             "data is an object, but must be text",
+		node + `"acl": "world:anyone:r"}]}`:                      "acl is a single value, but must be a list",
+		node + `"acl": ["world:anyone:r"]}]}`:                    "an ACL entry is a single value",
+		node + `"data": "a", "data": "b"}]}`:                     "line 1: ",
+		node + `"data": "\ud83d"}]}`:                             "line 1: ",
+		node + "\"data\": \"a\nb\"}]}":                           "line 1: a line break",
+		node + `"data": "x"}]} {}`:                               "line 1: invalid character '{' after",
+		node + "\n\"data\": \"x\"":                               "line 2: unexpected end",
+		"root: /a\nnodes:\n- path: /\n  path: /b\n":              "line 4: ",
+		"x: &x {nodes: 5}\nroot: /a\n<<: *x\n":                   "line 1: ",
+		"<<: {nodes: 5}\nroot: /a\n":                             "line 1: unexpected value",
+		"root: /a\nnodes: []\n---\nroot: /b\n":                   "line 3: an export must have only one document",
+		"root: /a\nnodes: [\n":                                   "line ",
 	} {
 		_, _, err := decode([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), part) {

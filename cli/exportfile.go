@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -14,6 +16,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/sys/textfile"
+	"zebu/mirror"
 	"zebu/proto"
 )
 
@@ -30,28 +33,30 @@ type fileNode struct {
 	Data   *string   `json:"data,omitempty" yaml:"data,omitempty"`
 	Base64 *string   `json:"base64,omitempty" yaml:"base64,omitempty"`
 	ACL    []aclJSON `json:"acl,omitempty" yaml:"acl,omitempty"`
+	// DefaultACL is set only if an import creates the node.
+	DefaultACL []aclJSON `json:"defaultAcl,omitempty" yaml:"defaultAcl,omitempty"`
+	Counter    int32     `json:"counter,omitempty" yaml:"counter,omitempty"`
+	Ephemeral  bool      `json:"ephemeral,omitempty" yaml:"ephemeral,omitempty"`
 }
 
 // exportNode converts a node for an export.
-func exportNode(path string, c content, acl bool) fileNode {
+func exportNode(path string, from mirror.Node) fileNode {
 	var v nodeJSON
-	v.setData(c.data)
-	n := fileNode{Path: path, Data: v.Data, Base64: v.Base64}
-	if acl {
-		n.ACL = aclsOf(c.acl)
+	v.setData(from.Data)
+	n := fileNode{Path: path, Data: v.Data, Base64: v.Base64, ACL: aclsOf(from.ACL)}
+	n.Counter, n.Ephemeral = from.Counter, from.Ephemeral
+	if from.DefaultACL {
+		n.ACL, n.DefaultACL = nil, n.ACL
 	}
 	return n
 }
 
 // encode returns an export in format "json" or "yaml".
 func encode(doc exportFile, format string) ([]byte, error) {
-	var b bytes.Buffer
 	if format == "yaml" {
-		e := yaml.NewEncoder(&b)
-		e.SetIndent(2)
-		err := errors.Join(e.Encode(doc.tree()), e.Close())
-		return b.Bytes(), err
+		return encodeYAML(doc)
 	}
+	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
@@ -59,38 +64,79 @@ func encode(doc exportFile, format string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// tree returns the export as YAML nodes. [textNode] quotes the strings so that every YAML library
-// reads them back unchanged.
-func (f exportFile) tree() *yaml.Node {
-	nodes := &yaml.Node{Kind: yaml.SequenceNode}
-	for _, n := range f.Nodes {
-		fields := []*yaml.Node{textNode("path"), textNode(n.Path)}
-		if n.Data != nil {
-			fields = append(fields, textNode("data"), textNode(*n.Data))
-		}
-		if n.Base64 != nil {
-			fields = append(fields, textNode("base64"), textNode(*n.Base64))
-		}
-		acl := &yaml.Node{Kind: yaml.SequenceNode}
-		for _, a := range n.ACL {
-			entry := []*yaml.Node{
-				textNode("scheme"),
-				textNode(a.Scheme),
-				textNode("id"),
-				textNode(a.ID),
-			}
-			if a.Base64 != "" {
-				entry = append(entry, textNode("base64"), textNode(a.Base64))
-			}
-			acl.Content = append(acl.Content,
-				mappingNode(append(entry, textNode("perms"), textNode(a.Perms))...))
-		}
-		if len(acl.Content) > 0 {
-			fields = append(fields, textNode("acl"), acl)
-		}
-		nodes.Content = append(nodes.Content, mappingNode(fields...))
+// yamlChunk is the number of nodes that are encoded together. The YAML library keeps a whole
+// document in memory several times.
+const yamlChunk = 64
+
+func encodeYAML(doc exportFile) ([]byte, error) {
+	root := []*yaml.Node{textNode("root"), textNode(doc.Root)}
+	if len(doc.Nodes) == 0 {
+		root = append(root, textNode("nodes"), &yaml.Node{Kind: yaml.SequenceNode})
 	}
-	return mappingNode(textNode("root"), textNode(f.Root), textNode("nodes"), nodes)
+	text, err := marshalYAML(root...)
+	if err != nil || len(doc.Nodes) == 0 {
+		return text, err
+	}
+	const head = "nodes:\n"
+	parts := [][]byte{text, []byte(head)}
+	for chunk := range slices.Chunk(doc.Nodes, yamlChunk) {
+		list := &yaml.Node{Kind: yaml.SequenceNode}
+		for _, n := range chunk {
+			list.Content = append(list.Content, n.tree())
+		}
+		if text, err = marshalYAML(textNode("nodes"), list); err != nil {
+			return nil, err
+		}
+		parts = append(parts, bytes.Clone(text[len(head):]))
+	}
+	return bytes.Join(parts, nil), nil
+}
+
+func marshalYAML(keysAndValues ...*yaml.Node) ([]byte, error) {
+	var b bytes.Buffer
+	e := yaml.NewEncoder(&b)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(mappingNode(keysAndValues...)), e.Close())
+	return b.Bytes(), err
+}
+
+// tree returns n as YAML nodes. [textNode] quotes the strings so that every YAML library reads them
+// back unchanged.
+func (n fileNode) tree() *yaml.Node {
+	fields := []*yaml.Node{textNode("path"), textNode(n.Path)}
+	add := func(key string, value *yaml.Node) { fields = append(fields, textNode(key), value) }
+	if n.Data != nil {
+		add("data", textNode(*n.Data))
+	}
+	if n.Base64 != nil {
+		add("base64", textNode(*n.Base64))
+	}
+	if len(n.ACL) > 0 {
+		add("acl", aclTree(n.ACL))
+	}
+	if len(n.DefaultACL) > 0 {
+		add("defaultAcl", aclTree(n.DefaultACL))
+	}
+	if n.Counter > 0 {
+		add("counter", &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.Itoa(int(n.Counter))})
+	}
+	if n.Ephemeral {
+		add("ephemeral", &yaml.Node{Kind: yaml.ScalarNode, Value: "true"})
+	}
+	return mappingNode(fields...)
+}
+
+func aclTree(acl []aclJSON) *yaml.Node {
+	list := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, a := range acl {
+		entry := []*yaml.Node{textNode("scheme"), textNode(a.Scheme), textNode("id"), textNode(a.ID)}
+		if a.Base64 != "" {
+			entry = append(entry, textNode("base64"), textNode(a.Base64))
+		}
+		entry = append(entry, textNode("perms"), textNode(a.Perms))
+		list.Content = append(list.Content, mappingNode(entry...))
+	}
+	return list
 }
 
 func mappingNode(keysAndValues ...*yaml.Node) *yaml.Node {
@@ -136,7 +182,7 @@ func isBlock(s string) bool {
 
 // decode parses an export in JSON or YAML. It also returns the contents of the nodes by their
 // relative paths.
-func decode(text []byte) (exportFile, map[string]content, error) {
+func decode(text []byte) (exportFile, mirror.Tree, error) {
 	var doc exportFile
 	text, err := textfile.Decode(text)
 	if err != nil {
@@ -155,7 +201,7 @@ func decode(text []byte) (exportFile, map[string]content, error) {
 	if err := client.CheckPath(doc.Root); err != nil {
 		return doc, nil, fmt.Errorf("root: %w", err)
 	}
-	nodes := make(map[string]content, len(doc.Nodes))
+	nodes := make(mirror.Tree, len(doc.Nodes))
 	for i, n := range doc.Nodes {
 		if err := client.CheckPath(n.Path); err != nil {
 			return doc, nil, fmt.Errorf("node %d: %w", i+1, err)
@@ -172,21 +218,31 @@ func decode(text []byte) (exportFile, map[string]content, error) {
 	return doc, nodes, nil
 }
 
-func (n fileNode) content() (content, error) {
-	var c content
+func (n fileNode) content() (mirror.Node, error) {
+	c := mirror.Node{Counter: n.Counter, Ephemeral: n.Ephemeral, DefaultACL: n.DefaultACL != nil}
+	acl := n.ACL
+	if c.DefaultACL {
+		acl = n.DefaultACL
+	}
 	switch {
+	case n.Counter < 0:
+		return c, errors.New("counter must not be negative")
+	case n.ACL != nil && n.DefaultACL != nil:
+		return c, errors.New("acl and defaultAcl cannot be used together")
+	case acl != nil && len(acl) == 0:
+		return c, errors.New("an ACL must have at least one entry")
 	case n.Data != nil && n.Base64 != nil:
 		return c, errors.New("data and base64 cannot be used together")
 	case n.Data != nil:
-		c.data = []byte(*n.Data)
+		c.Data = []byte(*n.Data)
 	case n.Base64 != nil:
 		data, err := base64.StdEncoding.DecodeString(*n.Base64)
 		if err != nil {
 			return c, err
 		}
-		c.data = data
+		c.Data = data
 	}
-	for _, a := range n.ACL {
+	for _, a := range acl {
 		perms, err := parsePerms(a.Perms)
 		if err != nil {
 			return c, err
@@ -199,7 +255,7 @@ func (n fileNode) content() (content, error) {
 			}
 			id = string(exact)
 		}
-		c.acl = append(c.acl, proto.ACL{Perms: perms, ID: proto.ID{Scheme: a.Scheme, ID: id}})
+		c.ACL = append(c.ACL, proto.ACL{Perms: perms, ID: proto.ID{Scheme: a.Scheme, ID: id}})
 	}
 	return c, nil
 }

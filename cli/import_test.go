@@ -126,6 +126,7 @@ func TestImportStops(t *testing.T) {
 // TestImportAfterConnectionLoss checks that an import continues if the server accepts only
 // small requests, and if the connection is lost before or after a transaction is executed.
 func TestImportAfterConnectionLoss(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]func(size int) error{
 		"small jute.maxbuffer": func(size int) error {
 			if size > 9000 {
@@ -161,6 +162,7 @@ func TestImportAfterConnectionLoss(t *testing.T) {
 // TestImportWithoutServer checks the message if the server does not come back: how many changes
 // were made, and how many may have been made.
 func TestImportWithoutServer(t *testing.T) {
+	t.Parallel()
 	o := startWithTree(t)
 	var mu sync.Mutex
 	down := false
@@ -194,13 +196,55 @@ func TestHiddenHashes(t *testing.T) {
 	assert.Zero(t, got.code)
 	assert.Contains(t, got.err, "1 ACL has a password hash that the server does not show")
 	got = run(t, o, got.out, "import", "-", "/again")
-	assert.Zero(t, got.code)
-	assert.Contains(t, got.err, "1 ACL has an x instead of a password hash")
+	assert.Equal(t, ExitPermission, got.code)
+	assert.Contains(t, got.err, "an x instead of a password hash")
+	assert.Equal(t, ExitNoNode, run(t, o, "", "stat", "/again").code, "nothing was changed")
+	for _, flags := range [][]string{{"export", "/app"}, {"export", "-a", "/app"}} {
+		text := strings.Replace(run(t, o, "", flags...).out, `"one"`, `"edited"`, 1)
+		assert.Equal(t, "~ /app/a\n", run(t, o, text, "import", "-").out, "%q", flags)
+		run(t, o, "set /app/a one\n")
+	}
+}
+
+func TestImportKeepsExistingACLsAndOmittedParents(t *testing.T) {
+	o := startWithTree(t)
+	const text = `{root: /app, nodes: [{path: /a/x, data: new, defaultAcl: [{scheme: world, id: anyone, perms: r}]}]}`
+	got := run(t, o, text, "import", "-d", "-")
+	assert.Equal(t, "~ /app/a/x\n- /app/with space\n- /app/b\n", got.out, got.err)
+	assert.Contains(t, got.err, "1 existing node keeps another ACL")
+	assert.Equal(t, "one\n", run(t, o, "", "get", "/app/a").out)
+	assert.Zero(t, run(t, o, text, "diff", "/app", "-f", "-").code)
+	assert.Equal(t, "~ /a/x\n", run(t, o, text, "diff", "-a", "/app", "-f", "-").out)
+}
+
+func TestImportWithoutCounterFollowsNames(t *testing.T) {
+	o := startWithTree(t)
+	const text = `{root: /q, nodes: [{path: /n0000000300}, {path: /at1791000000}]}`
+	assert.Equal(t, ExitFailed, run(t, o, text, "import", "-counter-steps", "9", "-").code)
+	assert.Zero(t, run(t, o, text, "import", "-").code)
+	assert.Contains(t, run(t, o, "", "create", "-s", "/q/n").err, "/q/n0000000301")
+	got := run(t, o, `{root: /r, nodes: [{path: /n0020000000}]}`, "import", "-")
+	assert.Contains(t, got.err, "needs 20000000 steps")
+}
+
+func TestImportLeavesLaterChange(t *testing.T) {
+	o := startWithTree(t)
+	through := o
+	through.Server = startProxy(t, o.Server, func(op proto.OpCode, _ int) error {
+		if op == proto.OpMulti {
+			run(t, o, "set /app/a theirs\n")
+		}
+		return nil
+	})
+	got := run(t, through, `{root: /app, nodes: [{path: /a, data: mine}]}`, "import", "-")
+	assert.Equal(t, ExitConflict, got.code, got.err)
+	assert.Equal(t, "theirs\n", run(t, o, "", "get", "/app/a").out)
 }
 
 // TestRequestThatIsTooLarge checks that the shell names the limit, and does not only advise to
 // repeat the command.
 func TestRequestThatIsTooLarge(t *testing.T) {
+	t.Parallel()
 	o := startWithTree(t)
 	for _, nodes := range []int{1, 2} {
 		got := run(t, o, exportOf(nodes, 1_100_000), "import", "-")

@@ -210,8 +210,8 @@ func (p *jsonParser) value() (*yaml.Node, error) {
 // The keys of an export, of its nodes and of their ACL entries. Required keys come first.
 var (
 	exportKeys = []string{"root", "nodes"}
-	nodeKeys   = []string{"path", "data", "base64", "acl"}
-	aclKeys    = []string{"scheme", "id", "perms", "base64"}
+	nodeKeys   = []string{"path", "data", "base64", "acl", "defaultAcl", "counter", "ephemeral"}
+	aclKeys    = []string{"scheme", "perms", "id", "base64"}
 )
 
 // checkExport returns an error if the structure of a file is not that of an export.
@@ -241,19 +241,26 @@ func checkRoot(tree *yaml.Node) error {
 		if err != nil {
 			return err
 		}
-		if err := checkText(fields, "path", "data", "base64"); err != nil {
+		if err := checkText(fields, "path", "data", "base64", "counter", "ephemeral"); err != nil {
 			return err
 		}
-		if fields["acl"] == nil || fields["acl"].ShortTag() == "!!null" {
-			return nil
+		return errors.Join(checkACL(fields, "acl"), checkACL(fields, "defaultAcl"))
+	})
+}
+
+func checkACL(node map[string]*yaml.Node, key string) error {
+	if node[key] == nil || node[key].ShortTag() == "!!null" {
+		return nil
+	}
+	return checkList(node[key], key, func(n *yaml.Node) error {
+		fields, err := fieldsOf(n, "an ACL entry", aclKeys, 2)
+		if err != nil {
+			return err
 		}
-		return checkList(fields["acl"], "acl", func(n *yaml.Node) error {
-			fields, err := fieldsOf(n, "an ACL entry", aclKeys, 1)
-			if err != nil {
-				return err
-			}
-			return checkText(fields, aclKeys...)
-		})
+		if perms := fields["perms"]; perms != nil && perms.ShortTag() == "!!null" {
+			return formatErrorf(perms, "perms is empty, but must be text")
+		}
+		return checkText(fields, aclKeys...)
 	})
 }
 

@@ -1,21 +1,19 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/client"
 	"zebu/internal/sys/vfs"
+	"zebu/mirror"
 	"zebu/proto"
 )
 
@@ -30,7 +28,7 @@ var transferCommands = []command{
 		flags: []flag{
 			{"format", "json|yaml",
 				"file format (default: from the file extension, otherwise JSON)"},
-			{"a", "", "include ACLs"},
+			{"a", "", "include all ACLs, and let import set them on existing nodes too"},
 			{"e", "", "include ephemeral nodes"},
 		},
 	},
@@ -44,6 +42,7 @@ var transferCommands = []command{
 		flags: []flag{
 			dryRunFlag,
 			{"d", "", "delete nodes that are not in the file"},
+			{"counter-steps", "n", "advance sequence counters by at most n; 0 disables this"},
 		},
 	},
 	{
@@ -61,107 +60,12 @@ var transferCommands = []command{
 	},
 }
 
-// content is what export, import and diff read of a node.
-type content struct {
-	data      []byte
-	acl       []proto.ACL // nil if the ACL is not compared
-	ephemeral bool
-}
-
-// readLimit is the number of nodes that are read concurrently.
-const readLimit = 128
-
-// readSubtree reads a node and everything below it, and returns the nodes by relative path. It
-// leaves out ZooKeeper's own nodes. It also leaves out ephemeral nodes, which belong to their
-// sessions, unless ephemerals is set.
-func readSubtree(
-	ctx context.Context, c *client.Client, root string, acl, ephemerals bool,
-) (map[string]content, error) {
-	nodes := map[string]content{}
-	for level := []string{root}; len(level) > 0; {
-		found := make([]*node, len(level))
-		group, gctx := errgroup.WithContext(ctx)
-		group.SetLimit(readLimit)
-		for i, path := range level {
-			group.Go(func() (err error) {
-				found[i], err = fetchContent(gctx, c, path, acl)
-				if isNoNode(err) && path != root { // deleted after its parent was read
-					return nil
-				}
-				return withPath(path, err)
-			})
-		}
-		if err := group.Wait(); err != nil {
-			return nil, err
-		}
-		level = level[:0:0]
-		for _, n := range found {
-			if n == nil || (n.path != root && isSystemPath(c.Root(), n.path)) {
-				continue
-			}
-			if ephemeral := n.stat.EphemeralOwner != 0; !ephemeral || ephemerals {
-				nodes[relative(root, n.path)] = content{n.data, n.acl, ephemeral}
-			}
-			for _, name := range n.children {
-				level = append(level, client.Join(n.path, name))
-			}
-		}
+// withNode adds the path of the node that has failed to an error of package mirror, or else root.
+func withNode(root string, err error) error {
+	if failed, ok := errors.AsType[*mirror.NodeError](err); ok {
+		return withPath(failed.Path, failed.Err)
 	}
-	return nodes, nil
-}
-
-func fetchContent(ctx context.Context, c *client.Client, path string, acl bool) (*node, error) {
-	n := &node{path: path}
-	var aclErr error
-	var reading sync.WaitGroup
-	if acl {
-		reading.Go(func() { n.acl, _, aclErr = c.ACL(ctx, path) })
-	}
-	var err error
-	n.data, n.stat, err = c.Get(ctx, path, false)
-	if err == nil && n.stat.NumChildren > 0 {
-		n.children, _, err = c.Children(ctx, path, false)
-	}
-	reading.Wait()
-	if err = cmp.Or(err, aclErr); err != nil {
-		return nil, err
-	}
-	return n, nil
-}
-
-// relative returns path relative to root, and "/" for root itself.
-func relative(root, path string) string {
-	if path == root {
-		return "/"
-	}
-	return path[len(strings.TrimSuffix(root, "/")):]
-}
-
-// absolute is the reverse of relative.
-func absolute(root, path string) string {
-	if path == "/" {
-		return root
-	}
-	return strings.TrimSuffix(root, "/") + path
-}
-
-// pathsByDepth returns the paths, with parents before their children.
-func pathsByDepth(nodes map[string]content) []string {
-	paths := make([]string, 0, len(nodes))
-	for p := range nodes {
-		paths = append(paths, p)
-	}
-	slices.SortFunc(paths, func(a, b string) int {
-		return cmp.Or(cmp.Compare(pathDepth(a), pathDepth(b)), cmp.Compare(a, b))
-	})
-	return paths
-}
-
-func pathDepth(path string) int {
-	if path == "/" {
-		return 0
-	}
-	return strings.Count(path, "/")
+	return withPath(root, err)
 }
 
 func export(ctx context.Context, c *call) error {
@@ -176,21 +80,20 @@ func export(ctx context.Context, c *call) error {
 		return &usageError{"-format " + format + ": expected json or yaml"}
 	}
 	root := c.args[0]
-	nodes, err := readSubtree(ctx, c.zk, root, c.has("a"), c.has("e"))
+	nodes, err := mirror.Read(ctx, c.zk, root, mirror.ReadOptions{ACLs: true, Ephemerals: c.has("e")})
 	if err != nil {
-		return err
+		return withNode(root, err)
 	}
 	doc := exportFile{Root: root, Nodes: make([]fileNode, 0, len(nodes))}
-	paths := pathsByDepth(nodes)
-	slices.Sort(paths)
-	for _, p := range paths {
-		doc.Nodes = append(doc.Nodes, exportNode(p, nodes[p], c.has("a")))
+	for _, p := range slices.Sorted(maps.Keys(nodes)) {
+		n := nodes[p]
+		n.DefaultACL = !c.has("a")
+		if n.DefaultACL && sameACL(n.ACL, client.OpenACL()) {
+			n.ACL = nil
+		}
+		doc.Nodes = append(doc.Nodes, exportNode(p, n))
 	}
-	if n := countMasked(nodes); n > 0 && c.has("a") {
-		c.printInfo("%s a password hash that the server does not show to you. The export has an x "+
-			"instead. To export the hash, first use addauth to add an identity with admin "+
-			"permission.", formatCount(n, "ACL has", "ACLs have"))
-	}
+	c.reportHashes(nodes)
 	text, err := encode(doc, format)
 	if err != nil {
 		return err
@@ -209,14 +112,26 @@ func export(ctx context.Context, c *call) error {
 	return nil
 }
 
-// countMasked counts the nodes whose ACL has a password hash that the server has replaced with "x".
-func countMasked(nodes map[string]content) (n int) {
-	for _, c := range nodes {
-		if client.IsMasked(c.acl) {
-			n++
+// reportHashes says if an export has password hashes, or an x in their place.
+func (c *call) reportHashes(nodes mirror.Tree) {
+	masked, hashes := 0, 0
+	isDigest := func(a proto.ACL) bool { return a.ID.Scheme == "digest" }
+	for _, n := range nodes {
+		if client.IsMasked(n.ACL) {
+			masked++
+		} else if slices.ContainsFunc(n.ACL, isDigest) {
+			hashes++
 		}
 	}
-	return n
+	if masked > 0 {
+		c.printInfo("%s a password hash that the server does not show to you. The export has an x "+
+			"instead. To export the hash, first use addauth to add an identity with admin "+
+			"permission.", formatCount(masked, "ACL has", "ACLs have"))
+	}
+	if hashes > 0 {
+		c.printInfo("%s a password hash. Keep the export secret.",
+			formatCount(hashes, "ACL has", "ACLs have"))
+	}
 }
 
 // formatCount returns n with the matching word.
@@ -239,7 +154,7 @@ func formatOf(file string) string {
 }
 
 // readExportFile reads an export from a file, or from the input if file is "-".
-func (c *call) readExportFile(file string) (exportFile, map[string]content, error) {
+func (c *call) readExportFile(file string) (exportFile, mirror.Tree, error) {
 	text, err := c.readFile(file, func(r io.Reader) ([]byte, error) {
 		return readExportText(r, inputName(file))
 	})
@@ -253,14 +168,6 @@ func (c *call) readExportFile(file string) (exportFile, map[string]content, erro
 	return doc, nodes, nil
 }
 
-// sameContent reports whether two nodes are equal. It compares their ACLs only if both are known.
-func sameContent(a, b content) bool {
-	return sameData(a.data, b.data) && (a.acl == nil || b.acl == nil || sameACL(a.acl, b.acl))
-}
-
-// sameData compares data. Null differs from empty data.
-func sameData(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
-
 // difference is a line that diff prints, and a step of an import.
 type difference struct {
 	Change string `json:"change"` // added, removed or changed, from the first subtree to the second
@@ -272,56 +179,28 @@ func (d difference) text() string {
 	return signs[d.Change] + d.Path + "\n"
 }
 
-// differences returns the steps that turn one subtree into another. Nodes are added and changed
-// first, parents before children. Then nodes are removed, children before parents.
-func differences(from, to map[string]content) []difference {
-	var steps []difference
-	for _, p := range pathsByDepth(to) {
-		if have, ok := from[p]; !ok {
-			steps = append(steps, difference{"added", p})
-		} else if !sameContent(have, to[p]) {
-			steps = append(steps, difference{"changed", p})
-		}
-	}
-	old := pathsByDepth(from)
-	slices.Reverse(old)
-	for _, p := range old {
-		if _, ok := to[p]; !ok {
-			steps = append(steps, difference{"removed", p})
-		}
-	}
-	return steps
+func differenceOf(s mirror.Step) difference {
+	changes := map[string]string{"create": "added", "delete": "removed"}
+	return difference{cmp.Or(changes[s.What], "changed"), s.Path}
 }
 
 func diff(ctx context.Context, c *call) error {
 	first := c.args[0]
-	second := first
-	if len(c.args) > 1 {
-		second = c.args[1]
+	if _, err := c.zk.Exists(ctx, first, false); err != nil {
+		return withPath(first, err)
 	}
-	from, err := readSubtree(ctx, c.zk, first, c.has("a") || c.has("f"), false)
+	to, err := c.readSecondTree(ctx)
 	if err != nil {
 		return err
 	}
-	var to map[string]content
-	switch {
-	case c.has("f") && (c.has("server") || len(c.args) > 1):
-		return &usageError{"-f and a second path cannot be used together"}
-	case c.has("f"):
-		_, to, err = c.readExportFile(c.flags["f"])
-	case c.has("server"):
-		to, err = c.readRemoteSubtree(ctx, c.flags["server"], second)
-	case len(c.args) < 2:
-		return &usageError{"expected a second path, -f file or -server host:port"}
-	default:
-		to, err = readSubtree(ctx, c.zk, second, c.has("a"), false)
-	}
+	plan, err := mirror.NewPlan(ctx, c.zk, first, to, mirror.PlanOptions{Compare: true})
 	if err != nil {
-		return err
+		return withNode(first, err)
 	}
-	steps := differences(from, to)
-	slices.SortFunc(steps, func(a, b difference) int { return cmp.Compare(a.Path, b.Path) })
-	for _, d := range steps {
+	steps := plan.Steps()
+	slices.SortFunc(steps, func(a, b mirror.Step) int { return cmp.Compare(a.Path, b.Path) })
+	for _, s := range steps {
+		d := differenceOf(s)
 		if err := c.emit(d, d.text()); err != nil {
 			return err
 		}
@@ -329,10 +208,30 @@ func diff(ctx context.Context, c *call) error {
 	return exitStatusOf(nil, len(steps) == 0)
 }
 
+// readSecondTree reads the tree that diff compares with.
+func (c *call) readSecondTree(ctx context.Context) (mirror.Tree, error) {
+	path := c.args[min(1, len(c.args)-1)]
+	switch {
+	case c.has("f") && (c.has("server") || len(c.args) > 1):
+		return nil, &usageError{"-f and a second path cannot be used together"}
+	case c.has("f"):
+		_, nodes, err := c.readExportFile(c.flags["f"])
+		for p, n := range nodes {
+			n.DefaultACL = n.DefaultACL && !c.has("a")
+			nodes[p] = n
+		}
+		return nodes, err
+	case c.has("server"):
+		return c.readRemoteSubtree(ctx, c.flags["server"], path)
+	case len(c.args) < 2:
+		return nil, &usageError{"expected a second path, -f file or -server host:port"}
+	}
+	nodes, err := mirror.Read(ctx, c.zk, path, mirror.ReadOptions{ACLs: c.has("a")})
+	return nodes, withNode(path, err)
+}
+
 // readRemoteSubtree reads a subtree from another server.
-func (c *call) readRemoteSubtree(
-	ctx context.Context, server, path string,
-) (map[string]content, error) {
+func (c *call) readRemoteSubtree(ctx context.Context, server, path string) (mirror.Tree, error) {
 	zk, err := c.open(server)
 	if err != nil {
 		return nil, &usageError{err.Error()}
@@ -342,5 +241,6 @@ func (c *call) readRemoteSubtree(
 		defer cancel()
 		_ = zk.Close(ctx) // if this fails, the session ends after its timeout
 	}()
-	return readSubtree(ctx, zk, path, c.has("a"), false)
+	nodes, err := mirror.Read(ctx, zk, path, mirror.ReadOptions{ACLs: c.has("a")})
+	return nodes, withNode(path, err)
 }

@@ -251,10 +251,6 @@ func du(ctx context.Context, c *call) error {
 	return err
 }
 
-// isSystemPath reports whether path is one of the servers' own nodes. They are visible only without
-// a chroot.
-func isSystemPath(root, path string) bool { return root == "" && inSubtree(path, "/zookeeper") }
-
 // sameACL reports whether two ACLs have the same entries, in any order.
 func sameACL(a, b []proto.ACL) bool {
 	count := map[proto.ACL]int{}
