@@ -185,7 +185,7 @@ func getACL(ctx context.Context, c *call) error {
 	var above [][]proto.ACL // by depth
 	return c.walk(ctx, c.args[0], walkOptions{acl: true, skipProtected: true}, func(n *node) error {
 		above = append(above[:n.depth], n.acl)
-		if n.depth > 0 && sameACL(n.acl, above[n.depth-1]) {
+		if n.depth > 0 && client.SameACL(n.acl, above[n.depth-1]) {
 			return nil
 		}
 		return c.emitACL(n, n.path+" "+aclText(n.acl)+"\n")

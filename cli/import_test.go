@@ -190,7 +190,7 @@ func TestImportWithoutServer(t *testing.T) {
 // the right to change the ACL. After an import, no user could log in with them.
 func TestHiddenHashes(t *testing.T) {
 	o := startWithTree(t)
-	got := run(t, o, "create /app/joe x digest:joe:aGFzaA==:cdrwa,world:anyone:r\n")
+	got := run(t, o, "create /app/joe x digest:joe:smGaoVKd/cQkjm7b88GyorAUz20=:cdrwa,world:anyone:r\n")
 	require.Zero(t, got.code, got.err)
 	got = run(t, o, "", "export", "-a", "/app")
 	assert.Zero(t, got.code)

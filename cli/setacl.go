@@ -82,7 +82,7 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 			return &hintedError{withPath(n.path, proto.ErrNoAuth), maskedHint}
 		case len(acl) == 0:
 			return &usageError{"the ACL of " + n.path + " would be empty: add another entry first"}
-		case !sameACL(acl, n.acl):
+		case !client.SameACL(acl, n.acl):
 			changes = append(changes, &aclChange{path: n.path, acl: acl, version: n.stat.Aversion})
 		}
 		return checkACLVersion(n, version)

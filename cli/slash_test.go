@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
-	"zebu/proto"
 )
 
 // TestWithoutSlash checks that only paths lose the slash that completion appends.
@@ -23,20 +21,5 @@ func TestWithoutSlash(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, withoutSlash(commands[c.name], slices.Clone(c.args)),
 			"%s %q", c.name, c.args)
-	}
-}
-
-func TestSameACL(t *testing.T) {
-	x, y := proto.ACL{Perms: 1}, proto.ACL{Perms: 2}
-	for _, c := range []struct {
-		a, b []proto.ACL
-		want bool
-	}{
-		{[]proto.ACL{x, y}, []proto.ACL{y, x}, true},
-		{[]proto.ACL{x, x}, []proto.ACL{x, y}, false},
-		{[]proto.ACL{x, y}, []proto.ACL{x, x}, false},
-		{nil, []proto.ACL{x}, false},
-	} {
-		assert.Equal(t, c.want, sameACL(c.a, c.b), "%v and %v", c.a, c.b)
 	}
 }

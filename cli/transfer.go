@@ -88,7 +88,7 @@ func export(ctx context.Context, c *call) error {
 	for _, p := range slices.Sorted(maps.Keys(nodes)) {
 		n := nodes[p]
 		n.DefaultACL = !c.has("a")
-		if n.DefaultACL && sameACL(n.ACL, client.OpenACL()) {
+		if n.DefaultACL && client.SameACL(n.ACL, client.OpenACL()) {
 			n.ACL = nil
 		}
 		doc.Nodes = append(doc.Nodes, exportNode(p, n))

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"zebu/internal/sys/userinput"
-	"zebu/proto"
 )
 
 var treeCommands = []command{
@@ -249,21 +248,4 @@ func du(ctx context.Context, c *call) error {
 		}
 	}
 	return err
-}
-
-// sameACL reports whether two ACLs have the same entries, in any order.
-func sameACL(a, b []proto.ACL) bool {
-	count := map[proto.ACL]int{}
-	for _, x := range a {
-		count[x]++
-	}
-	for _, y := range b {
-		count[y]--
-	}
-	for _, n := range count {
-		if n != 0 {
-			return false
-		}
-	}
-	return true
 }

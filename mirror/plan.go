@@ -118,9 +118,9 @@ func (m *Mirror) planUpdate(v *visit, acl []proto.ACL) (changes []change) {
 		changes = append(changes, ch)
 	}
 	switch {
-	case m.o.ACL == ACLSkip, sameACL(acl, d.acl), !m.verify && mayBeSameACL(d.acl, acl):
+	case m.o.ACL == ACLSkip, client.SameACL(acl, d.acl), !m.verify && mayBeSameACL(d.acl, acl):
 	case s.defaultACL:
-		if !sameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
+		if !client.SameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
 			m.count.differing.Add(1)
 		}
 	default:
@@ -167,17 +167,7 @@ func isSequential(path string) bool {
 	return len(path)-len(strings.TrimRight(path, "0123456789")) == sequenceDigits
 }
 
-// sameACL reports whether two ACLs have the same entries, in any order.
-func sameACL(a, b []proto.ACL) bool {
-	order := func(x, y proto.ACL) int {
-		return cmp.Or(cmp.Compare(x.ID.Scheme, y.ID.Scheme), cmp.Compare(x.ID.ID, y.ID.ID),
-			cmp.Compare(x.Perms, y.Perms))
-	}
-	return slices.Equal(slices.SortedFunc(slices.Values(a), order),
-		slices.SortedFunc(slices.Values(b), order))
-}
-
-// mayBeSameACL is like sameACL for an ACL that a server has sent, and whose digests may be masked.
+// mayBeSameACL is like [client.SameACL], but the digests in got may be masked.
 func mayBeSameACL(want, got []proto.ACL) bool {
 	if client.IsMasked(got) {
 		want = slices.Clone(want)
@@ -187,7 +177,7 @@ func mayBeSameACL(want, got []proto.ACL) bool {
 			}
 		}
 	}
-	return sameACL(want, got)
+	return client.SameACL(want, got)
 }
 
 // childVisits returns the children of a node that must be visited.

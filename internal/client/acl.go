@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,16 @@ func IsMasked(acl []proto.ACL) bool {
 	return slices.ContainsFunc(acl, func(a proto.ACL) bool {
 		return a.ID.Scheme == "digest" && strings.HasSuffix(a.ID.ID, ":x")
 	})
+}
+
+// SameACL reports whether two ACLs have the same entries, in any order.
+func SameACL(a, b []proto.ACL) bool {
+	order := func(x, y proto.ACL) int {
+		return cmp.Or(cmp.Compare(x.ID.Scheme, y.ID.Scheme), cmp.Compare(x.ID.ID, y.ID.ID),
+			cmp.Compare(x.Perms, y.Perms))
+	}
+	return slices.Equal(slices.SortedFunc(slices.Values(a), order),
+		slices.SortedFunc(slices.Values(b), order))
 }
 
 // permissions has the letters of the permissions, in the order of ZooKeeper's shell.
