@@ -131,7 +131,7 @@ func (m *Mirror) advanceCounters(ctx context.Context) error {
 	for i, p := range list {
 		group.Go(func() (err error) {
 			advanced[i], err = m.advanceCounter(ctx, p, unnamed)
-			if !errors.As(err, new(*nodeError)) {
+			if !isNodeError(err) {
 				return err
 			}
 			m.mu.Lock()
@@ -279,7 +279,7 @@ func (z *zkStore) advance(ctx context.Context, abs string, steps int, left *atom
 // advanceBy executes pairs of operations. It splits a transaction that the server does not accept.
 func (z *zkStore) advanceBy(ctx context.Context, pairs []client.Op) error {
 	err := z.do(ctx, func(c *client.Client) error { return c.Multi(ctx, pairs) })
-	tooLarge := errors.As(err, new(*nodeError)) && errors.Is(err, proto.ErrConnectionLoss)
+	tooLarge := isNodeError(err) && errors.Is(err, proto.ErrConnectionLoss)
 	if half := len(pairs) / 4 * 2; tooLarge && half > 0 {
 		if err = z.advanceBy(ctx, pairs[:half]); err == nil {
 			err = z.advanceBy(ctx, pairs[half:])

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,7 @@ type etcdStore struct {
 	prefix           string
 	reconnectTimeout time.Duration
 	allKeys          bool         // the prefix is empty, and keys need not begin with a slash
+	guarded          bool         // paths are whole keys, and a change fails if its key has changed
 	delivered        atomic.Int64 // the revision up to which the watch has reported all events
 	stop             context.CancelFunc
 	tasks            sync.WaitGroup
@@ -96,7 +98,12 @@ func openEtcd(ctx context.Context, l Location, reconnectTimeout time.Duration) (
 
 // key returns the key of a path. It returns "" if the path is the root and the prefix is empty;
 // etcd has no empty key.
-func (e *etcdStore) key(path string) string { return e.prefix + suffixOf(path) }
+func (e *etcdStore) key(path string) string {
+	if e.guarded {
+		return path
+	}
+	return e.prefix + suffixOf(path)
+}
 
 // below returns the range of the keys below the root.
 func (e *etcdStore) below() (from, end string) {
@@ -185,43 +192,44 @@ func (e *etcdStore) begin(ctx context.Context) (int, error) {
 	}
 }
 
-func (e *etcdStore) list(ctx context.Context) (*index, int64, error) {
-	x, rev := newIndex(), int64(0)
+func (e *etcdStore) list(ctx context.Context) (x *index, rev int64, err error) {
+	x = newIndex()
+	add := func(kv *mvccpb.KeyValue) { x.add(pathOf(string(kv.Key[len(e.prefix):]))) }
 	if e.prefix != "" {
-		r, err := e.get(ctx, e.prefix, clientv3.WithKeysOnly())
-		if err != nil {
-			return nil, 0, err
-		}
-		rev = r.Header.Revision
-		if r.Count > 0 {
-			x.add("/")
-		}
+		err = e.scan(ctx, e.prefix, "", &rev, add)
 	}
-	from, end := e.below()
-	for {
-		o := []clientv3.OpOption{
-			clientv3.WithRange(end),
-			clientv3.WithKeysOnly(),
-			clientv3.WithLimit(pageSize),
+	if err == nil {
+		from, end := e.below()
+		err = e.scan(ctx, from, end, &rev, add)
+	}
+	return x, rev, err
+}
+
+// scan calls f for the keys of a range, without their values. If rev is not nil, all pages are read
+// at that revision, which the first page sets if it is 0.
+func (e *etcdStore) scan(
+	ctx context.Context, from, end string, rev *int64, f func(*mvccpb.KeyValue),
+) error {
+	var at int64
+	for more := true; more; {
+		if rev != nil {
+			at = *rev
 		}
-		if rev > 0 {
-			o = append(o, clientv3.WithRev(rev))
-		}
-		r, err := e.get(ctx, from, o...)
+		r, err := e.get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(),
+			clientv3.WithLimit(pageSize), clientv3.WithRev(at))
 		if err != nil {
-			return nil, 0, err
+			return err
 		}
-		if rev == 0 {
-			rev = r.Header.Revision
+		if rev != nil && at == 0 {
+			*rev = r.Header.Revision
 		}
 		for _, kv := range r.Kvs {
-			x.add(pathOf(string(kv.Key[len(e.prefix):])))
+			f(kv)
+			from = string(kv.Key) + "\x00"
 		}
-		if !r.More || len(r.Kvs) == 0 {
-			return x, rev, nil
-		}
-		from = string(r.Kvs[len(r.Kvs)-1].Key) + "\x00"
+		more = r.More && len(r.Kvs) > 0
 	}
+	return nil
 }
 
 func (e *etcdStore) currentIndex() *index {
@@ -259,7 +267,7 @@ func (e *etcdStore) write(ctx context.Context, changes []change, done outcome) e
 		size, n := 0, 0
 		for ; n < min(len(changes), etcdOps); n++ {
 			ch := &changes[n]
-			size += len(e.prefix) + ch.size()
+			size += len(e.key(ch.path)) + ch.size()
 			if n > 0 && (size > batchBytes || seen[ch.path]) {
 				break
 			}
@@ -275,23 +283,13 @@ func (e *etcdStore) write(ctx context.Context, changes []change, done outcome) e
 
 // writeBatch makes changes in one transaction, or one by one if that fails.
 func (e *etcdStore) writeBatch(ctx context.Context, batch []change, done outcome) error {
-	ops := make([]clientv3.Op, len(batch))
-	for i, ch := range batch {
-		ops[i] = clientv3.OpPut(e.key(ch.path), string(ch.data))
-		if ch.kind == remove {
-			ops[i] = clientv3.OpDelete(e.key(ch.path))
-		}
-	}
-	result := e.do(ctx, func(ctx context.Context) error {
-		_, err := e.c.Txn(ctx).Then(ops...).Commit()
-		return err
-	})
+	result := e.transact(ctx, batch)
 	for i := range batch {
 		var err error
 		switch ch := &batch[i]; {
-		case len(batch) > 1 && errors.As(result, new(*nodeError)):
+		case len(batch) > 1 && isNodeError(result):
 			err = e.writeBatch(ctx, batch[i:i+1], done)
-		case result != nil:
+		case result != nil, e.guarded:
 			err = done.report(ch, result)
 		default:
 			e.currentIndex().update(ch.path, ch.kind != remove)
@@ -302,6 +300,41 @@ func (e *etcdStore) writeBatch(ctx context.Context, batch []change, done outcome
 		}
 	}
 	return nil
+}
+
+// transact makes changes in one transaction.
+func (e *etcdStore) transact(ctx context.Context, batch []change) error {
+	var unchanged []clientv3.Cmp
+	ops := make([]clientv3.Op, len(batch))
+	for i, ch := range batch {
+		key := e.key(ch.path)
+		ops[i] = clientv3.OpPut(key, string(ch.data))
+		if ch.kind == remove {
+			ops[i] = clientv3.OpDelete(key)
+		}
+		if e.guarded {
+			unchanged = append(unchanged, clientv3.Compare(clientv3.ModRevision(key), "=", ch.revision))
+		}
+	}
+	var r *clientv3.TxnResponse
+	err := e.do(ctx, func(ctx context.Context) (err error) {
+		r, err = e.c.Txn(ctx).If(unchanged...).Then(ops...).Commit()
+		return err
+	})
+	if err != nil || r.Succeeded {
+		return err
+	}
+	if ch := batch[0]; len(batch) == 1 { // perhaps only the reply to an earlier attempt was lost
+		now, err := e.get(ctx, ch.path)
+		if err != nil {
+			return err
+		}
+		written := ch.kind != remove && now.Count > 0 && bytes.Equal(now.Kvs[0].Value, ch.data)
+		if written || (ch.kind == remove && now.Count == 0) {
+			return nil
+		}
+	}
+	return &nodeError{ErrChanged}
 }
 
 // watch reports events from the revision of the listing on. If the watch breaks, for example

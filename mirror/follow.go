@@ -25,7 +25,7 @@ const retryInterval = 10 * time.Second
 func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 	m.known, m.retry = map[string]bool{}, map[string]struct{}{}
 	if err := m.checkOverlap(ctx); err != nil {
-		return m.contextCause(ctx, err)
+		return contextCause(ctx, err)
 	}
 	src := m.src.(store)
 	// work outlasts ctx, but ends when the monitor gives up. running ends with either.
@@ -42,13 +42,13 @@ func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 		err = m.resync(running, work)
 	}
 	if err != nil {
-		return m.contextCause(running, err)
+		return contextCause(running, err)
 	}
 	m.count.following.Store(true)
 	if err = m.keepUp(running, work, rescan); err == nil && work.Err() == nil {
 		err = m.finish(work, src)
 	}
-	return m.contextCause(work, err)
+	return contextCause(work, err)
 }
 
 // finish copies the pending changes, and then compares.
@@ -144,7 +144,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 			}
 		}
 		if err := m.fetch(ctx, visits); err != nil {
-			return m.contextCause(ctx, err)
+			return contextCause(ctx, err)
 		}
 		var writes []change
 		for _, v := range visits {
@@ -154,7 +154,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 				m.recordOmitted(v.path)
 				gone, err := m.planDeletion(ctx, v)
 				if err != nil {
-					return m.contextCause(ctx, err)
+					return contextCause(ctx, err)
 				}
 				removals = append(removals, gone...)
 				continue
@@ -162,20 +162,20 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 			planned, _ := m.plan(v)
 			planned, err := m.withParents(ctx, planned)
 			if err != nil {
-				return m.contextCause(ctx, err)
+				return contextCause(ctx, err)
 			}
 			writes = append(writes, planned...)
 		}
 		if err := m.commit(ctx, writes); err != nil {
-			return m.contextCause(ctx, err)
+			return contextCause(ctx, err)
 		}
 	}
 	slices.SortFunc(removals, func(a, b change) int { return cmp.Compare(b.path, a.path) })
 	removals = slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })
 	if err := m.commit(ctx, removals); err != nil {
-		return m.contextCause(ctx, err)
+		return contextCause(ctx, err)
 	}
-	return m.contextCause(ctx, m.advanceCounters(ctx))
+	return contextCause(ctx, m.advanceCounters(ctx))
 }
 
 // planDeletion returns the removal of a node that no longer exists at the source.

@@ -287,7 +287,7 @@ func (m *Mirror) Progress() Progress {
 func (m *Mirror) Copy(ctx context.Context) error {
 	m.verify = false
 	if m.saved != nil {
-		return m.contextCause(ctx, m.restore(ctx))
+		return contextCause(ctx, m.restore(ctx))
 	}
 	return m.checkedPass(ctx)
 }
@@ -300,7 +300,7 @@ func (m *Mirror) Compare(ctx context.Context) error {
 
 func (m *Mirror) checkedPass(ctx context.Context) error {
 	if err := m.checkOverlap(ctx); err != nil {
-		return m.contextCause(ctx, err)
+		return contextCause(ctx, err)
 	}
 	return m.pass(ctx)
 }
@@ -340,8 +340,7 @@ func (m *Mirror) forEach(
 	for _, v := range visits {
 		group.Go(func() error {
 			err := f(ctx, v)
-			var nodeErr *nodeError
-			if errors.As(err, &nodeErr) {
+			if isNodeError(err) {
 				v.err = err
 				return nil
 			}
@@ -418,7 +417,7 @@ func (m *Mirror) pass(ctx context.Context) error {
 		return err
 	}
 	if err := m.advanceCounters(ctx); err != nil {
-		return m.contextCause(ctx, err)
+		return contextCause(ctx, err)
 	}
 	m.count.passes.Add(1)
 	return nil
@@ -442,7 +441,7 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 		_, err = m.dst.begin(ctx)
 	}
 	if err != nil {
-		return m.contextCause(ctx, err)
+		return contextCause(ctx, err)
 	}
 	c := &m.count
 	perPass := []*atomic.Int64{&c.visited, &c.ephemerals, &c.sequential, &c.extra, &c.unmappable}
@@ -460,10 +459,10 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 		stack = stack[:len(stack)-n]
 		var w *writer
 		if err := m.fetch(ctx, visits); err != nil {
-			return m.contextCause(ctx, errors.Join(err, writing.wait()))
+			return contextCause(ctx, errors.Join(err, writing.wait()))
 		}
 		if err := writing.wait(); err != nil {
-			return m.contextCause(ctx, err)
+			return contextCause(ctx, err)
 		}
 		first := n > 0 && visits[0] == root
 		if first && m.lacksSource(root) {
@@ -471,7 +470,7 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 		}
 		if first && !m.verify && !m.o.DryRun && m.collected == nil {
 			if err := m.dst.prepare(ctx); err != nil {
-				return m.contextCause(ctx, err)
+				return contextCause(ctx, err)
 			}
 		}
 		if writing != nil {
@@ -479,7 +478,7 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 		}
 		if n > 0 {
 			if w, err = m.startBatch(ctx, visits); err != nil {
-				return m.contextCause(ctx, err)
+				return contextCause(ctx, err)
 			}
 		}
 		writing = w
@@ -489,7 +488,7 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 
 // contextCause returns the cause of ctx if ctx has ended, because err is then only a consequence.
 // Otherwise it returns err.
-func (m *Mirror) contextCause(ctx context.Context, err error) error {
+func contextCause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

@@ -83,14 +83,10 @@ func (m *Mirror) wantsExtras() bool { return m.o.Delete || (m.verify && m.known 
 // planNode returns the changes for a node that the source has.
 func (m *Mirror) planNode(v *visit) []change {
 	s, d := v.src, v.dst
-	acl := openACL()
-	if m.o.ACL == ACLCopy {
-		acl = s.acl
-	}
 	// An export with ephemeral nodes may meet them again.
 	isTaken := d != nil && d.ephemeral && !m.o.Destination.Etcd && (m.collected == nil || !s.ephemeral)
 	if d == nil || d.noKey || (isTaken && m.verify && m.collected != nil) {
-		ch := creation(v.path, s, acl)
+		ch := creation(v.path, s, m.aclFor(s))
 		ch.keepACL = m.o.ACL == ACLSkip
 		return []change{ch}
 	}
@@ -98,12 +94,20 @@ func (m *Mirror) planNode(v *visit) []change {
 		m.fail(v.path, errEphemeral)
 		return nil
 	}
-	return m.planUpdate(v, acl)
+	return m.planUpdate(v)
+}
+
+// aclFor returns the ACL that the copy of a node gets.
+func (m *Mirror) aclFor(src *node) []proto.ACL {
+	if m.o.ACL == ACLCopy {
+		return src.acl
+	}
+	return client.OpenACL()
 }
 
 // planUpdate returns the changes for a node that both ends have.
-func (m *Mirror) planUpdate(v *visit, acl []proto.ACL) (changes []change) {
-	s, d := v.src, v.dst
+func (m *Mirror) planUpdate(v *visit) (changes []change) {
+	s, d, acl := v.src, v.dst, m.aclFor(v.src)
 	nullDiffers := !m.emptyIsNull && (s.data == nil) != (d.data == nil)
 	dataDiffers := !bytes.Equal(s.data, d.data) || nullDiffers ||
 		(d.ephemeral && !s.ephemeral) // a put takes the key from its lease
@@ -277,7 +281,7 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 			break
 		}
 		d, err := m.dst.read(ctx, path, false)
-		if err != nil && !errors.As(err, new(*nodeError)) {
+		if err != nil && !isNodeError(err) {
 			return nil, err
 		}
 		m.present[path] = struct{}{}
@@ -285,24 +289,15 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 			break
 		}
 		s, err := m.src.read(ctx, path, m.o.ACL == ACLCopy)
-		var nodeErr *nodeError
-		if err != nil && !errors.As(err, &nodeErr) {
+		if err != nil && !isNodeError(err) {
 			return nil, err
 		}
 		if s == nil || err != nil || client.IsMasked(s.acl) {
 			break // the creation of the node itself will fail and report the problem
 		}
-		acl := openACL()
-		if m.o.ACL == ACLCopy {
-			acl = s.acl
-		}
-		missing = append(missing, change{
-			kind:    create,
-			path:    path,
-			data:    s.data,
-			acl:     acl,
-			keepACL: true,
-		})
+		ch := creation(path, s, m.aclFor(s))
+		ch.keepACL = true
+		missing = append(missing, ch)
 	}
 	slices.Reverse(missing)
 	return missing, nil

@@ -49,8 +49,11 @@ func OpenRestore(ctx context.Context, o Options, saved Saved) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	if z, ok := m.dst.(*zkStore); ok {
-		z.guarded = true
+	switch dst := m.dst.(type) {
+	case *zkStore:
+		dst.guarded = true
+	case *etcdStore:
+		dst.guarded = true
 	}
 	return m, nil
 }

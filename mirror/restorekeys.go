@@ -7,24 +7,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"zebu/internal/data/timetravel"
 )
-
-// keyChange is a change of a key. Its path is the whole key.
-type keyChange struct {
-	change
-	revision int64 // the key's ModRevision when it was compared; 0 if it did not exist
-}
 
 func rangeEnd(r timetravel.Range) string { return cmp.Or(r.End, "\x00") }
 
@@ -71,14 +62,14 @@ func (m *Mirror) restoreKeys(ctx context.Context, e *etcdStore) error {
 			}
 		}
 	}
-	var removals []keyChange
+	var removals []change
 	for _, key := range slices.Sorted(maps.Keys(current)) {
 		m.count.extra.Add(1)
 		if kv := current[key]; m.o.Delete && kv.Lease == 0 {
-			removals = append(removals, keyChange{change{kind: remove, path: key}, kv.ModRevision})
+			removals = append(removals, change{kind: remove, path: key, revision: kv.ModRevision})
 		}
 	}
-	return m.commitKeys(ctx, e, removals)
+	return m.commit(ctx, removals)
 }
 
 func (m *Mirror) restoreDeletedKeys(ctx context.Context, e *etcdStore) error {
@@ -108,19 +99,13 @@ func (e *etcdStore) listKeys(
 ) (map[string]*mvccpb.KeyValue, error) {
 	all := map[string]*mvccpb.KeyValue{}
 	for _, r := range names {
-		o := []clientv3.OpOption{clientv3.WithKeysOnly(), clientv3.WithLimit(pageSize)}
-		if r.End != r.Key+"\x00" { // a permission for one key does not cover a range
-			o = append(o, clientv3.WithRange(rangeEnd(r)))
+		end := rangeEnd(r)
+		if r.End == r.Key+"\x00" { // a permission for one key does not cover a range
+			end = ""
 		}
-		for from, more := r.Key, true; more; {
-			page, err := e.get(ctx, from, o...)
-			if err != nil {
-				return nil, &EndError{Destination: true, Err: err}
-			}
-			for _, kv := range page.Kvs {
-				all[string(kv.Key)], from = kv, string(kv.Key)+"\x00"
-			}
-			more = page.More && len(page.Kvs) > 0
+		err := e.scan(ctx, r.Key, end, nil, func(kv *mvccpb.KeyValue) { all[string(kv.Key)] = kv })
+		if err != nil {
+			return nil, &EndError{Destination: true, Err: err}
 		}
 	}
 	return all, nil
@@ -152,9 +137,9 @@ func (m *Mirror) restorePage(
 	if err := m.forEach(ctx, existing, e.readKey); err != nil {
 		return err
 	}
-	var changes []keyChange
+	var changes []change
 	for _, v := range visits {
-		ch := keyChange{change: change{kind: create, path: v.path, data: v.src.data}}
+		ch := change{kind: create, path: v.path, data: v.src.data}
 		switch {
 		case v.err != nil:
 			m.fail(v.path, v.err)
@@ -168,7 +153,7 @@ func (m *Mirror) restorePage(
 			changes = append(changes, ch)
 		}
 	}
-	return m.commitKeys(ctx, e, changes)
+	return m.commit(ctx, changes)
 }
 
 // readKey reads the key of a visit as its destination.
@@ -180,80 +165,4 @@ func (e *etcdStore) readKey(ctx context.Context, v *visit) error {
 		v.releaseData()
 	}
 	return err
-}
-
-// commitKeys writes changes and counts them. In a dry run, it reports them instead.
-func (m *Mirror) commitKeys(ctx context.Context, e *etcdStore, changes []keyChange) error {
-	for len(changes) > 0 {
-		n, size := 1, changes[0].size()
-		for ; n < min(len(changes), etcdOps) && size+changes[n].size() <= batchBytes/2; n++ {
-			size += changes[n].size()
-		}
-		if err := m.commitKeyBatch(ctx, e, changes[:n]); err != nil {
-			return err
-		}
-		changes = changes[n:]
-	}
-	return nil
-}
-
-// commitKeyBatch makes changes in one transaction, or one by one if that fails.
-func (m *Mirror) commitKeyBatch(ctx context.Context, e *etcdStore, batch []keyChange) (err error) {
-	if !m.o.DryRun {
-		err = e.writeUnchanged(ctx, batch)
-	}
-	switch {
-	case err == nil:
-		for i := range batch {
-			m.countChange(&batch[i].change)
-			if m.o.DryRun {
-				m.reportStep(stepNames[batch[i].kind][0], batch[i].path)
-			}
-		}
-	case !errors.As(err, new(*nodeError)):
-		return err
-	case len(batch) == 1:
-		m.fail(batch[0].path, fmt.Errorf("destination: %w", err))
-	default:
-		for i := range batch {
-			if err := m.commitKeyBatch(ctx, e, batch[i:i+1]); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// writeUnchanged makes changes if no key has changed since it was compared.
-func (e *etcdStore) writeUnchanged(ctx context.Context, batch []keyChange) error {
-	var unchanged []clientv3.Cmp
-	var ops []clientv3.Op
-	for _, ch := range batch {
-		op := clientv3.OpPut(ch.path, string(ch.data))
-		if ch.kind == remove {
-			op = clientv3.OpDelete(ch.path)
-		}
-		ops = append(ops, op)
-		revision := clientv3.ModRevision(ch.path)
-		unchanged = append(unchanged, clientv3.Compare(revision, "=", ch.revision))
-	}
-	var r *clientv3.TxnResponse
-	err := e.do(ctx, func(ctx context.Context) (err error) {
-		r, err = e.c.Txn(ctx).If(unchanged...).Then(ops...).Commit()
-		return err
-	})
-	if err != nil || r.Succeeded {
-		return err
-	}
-	if ch := batch[0]; len(batch) == 1 { // perhaps only the reply to an earlier attempt was lost
-		v := visit{path: ch.path}
-		if err := e.readKey(ctx, &v); err != nil {
-			return err
-		}
-		written := ch.kind != remove && v.dst != nil && bytes.Equal(v.dst.data, ch.data)
-		if written || (ch.kind == remove && v.dst == nil) {
-			return nil
-		}
-	}
-	return &nodeError{ErrChanged}
 }

@@ -189,9 +189,10 @@ type change struct {
 	keepACL bool // create does not change the ACL of a node that exists already
 	mode    proto.CreateMode
 	ttl     int64
-	// version is that of the data or the ACL when the node was compared. Only a guarded store
-	// checks it.
+	// version is that of the data or the ACL when the node was compared, and revision that of the
+	// key, or 0 if it did not exist. Only a guarded store checks them.
 	version   int32
+	revision  int64
 	continued bool // the next change of a [Plan] is for the same node
 }
 
@@ -226,7 +227,7 @@ type outcome func(*change, error) error
 
 // report passes the result of a change to f, unless it is an error that ends the copy.
 func (f outcome) report(ch *change, err error) error {
-	if err != nil && !errors.As(err, new(*nodeError)) {
+	if err != nil && !isNodeError(err) {
 		return err
 	}
 	return f(ch, err)
@@ -271,6 +272,8 @@ type store interface {
 type nodeError struct{ error }
 
 func (e *nodeError) Unwrap() error { return e.error }
+
+func isNodeError(err error) bool { return errors.As(err, new(*nodeError)) }
 
 // errNotEmpty reports that a node was not removed, because it has children.
 var errNotEmpty = fmt.Errorf("it has children that the source does not have: %w", proto.ErrNotEmpty)

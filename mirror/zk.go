@@ -246,7 +246,7 @@ func (z *zkStore) do(ctx context.Context, f func(*client.Client) error) error {
 
 func (z *zkStore) begin(ctx context.Context) (int, error) {
 	err := z.do(ctx, func(c *client.Client) error { return z.checkHistory(ctx, c) })
-	if err != nil && !errors.As(err, new(*nodeError)) {
+	if err != nil && !isNodeError(err) {
 		return 0, err
 	}
 	total := -1
@@ -260,8 +260,7 @@ func (z *zkStore) begin(ctx context.Context) (int, error) {
 		}
 		return err
 	})
-	var nodeErr *nodeError
-	if errors.As(err, &nodeErr) { // the node does not exist, or the server is older than 3.6
+	if isNodeError(err) { // the node does not exist, or the server is older than 3.6
 		err = nil
 	}
 	return total, err
@@ -360,7 +359,7 @@ func (z *zkStore) write(ctx context.Context, changes []change, done outcome) err
 		if len(ops) > 0 {
 			err = z.send(ctx, len(ops), func(c *client.Client) error { return c.Multi(ctx, ops) })
 		}
-		refused := errors.As(err, new(*nodeError))
+		refused := isNodeError(err)
 		switch {
 		// The server's jute.maxbuffer may be small, so try again with smaller transactions.
 		case refused && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1:
