@@ -15,10 +15,10 @@ type changeQueue struct {
 	all         bool                 // events may have been missed
 	oldestTaken time.Time            // time of the oldest change that is being copied; zero if none
 	// taken is the number of changes that are being copied.
-	taken int
-	// missedSince is the time from which events may have been missed, and lostSince the time from
-	// which the source has not responded. Otherwise they are zero.
-	missedSince, lostSince time.Time
+	taken       int
+	missedSince time.Time // from when on events may have been missed; zero if none were
+	aliveAt     time.Time // of the last check that the source has passed
+	lost        bool      // the source has failed the last check
 }
 
 func newChangeQueue() *changeQueue {
@@ -43,12 +43,12 @@ func (q *changeQueue) resync(since time.Time) {
 	q.signal()
 }
 
-// setLost sets lostSince, and reports whether the source has just been lost or has come back.
-func (q *changeQueue) setLost(since time.Time) (changed bool) {
+// recordCheck records a check of the source, and reports whether its result differs from the last.
+func (q *changeQueue) recordCheck(aliveAt time.Time, lost bool) (changed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	changed = q.lostSince.IsZero() != since.IsZero()
-	q.lostSince = since
+	changed = q.lost != lost
+	q.aliveAt, q.lost = aliveAt, lost
 	return changed
 }
 
@@ -94,12 +94,15 @@ func (q *changeQueue) markCopied() {
 func (q *changeQueue) backlog() (pending int, lag time.Duration, lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	oldest := earlier(q.oldestTaken, earlier(q.missedSince, q.lostSince))
+	oldest := earlier(q.oldestTaken, q.missedSince)
+	if q.lost || time.Since(q.aliveAt) > checkOverdue {
+		oldest = earlier(oldest, q.aliveAt)
+	}
 	for _, t := range q.dirty {
 		oldest = earlier(oldest, t)
 	}
 	if !oldest.IsZero() {
 		lag = time.Since(oldest)
 	}
-	return q.taken + len(q.dirty), lag, !q.lostSince.IsZero()
+	return q.taken + len(q.dirty), lag, q.lost
 }

@@ -13,8 +13,8 @@ const retryInterval = 10 * time.Second
 
 // Follow copies the source and then keeps copying its changes until ctx ends. Then it copies the
 // pending changes, and compares both ends as [Mirror.Compare] does. It does not repair differences,
-// because clients may already use the destination. If ctx ends
-// during the first pass, it returns the cause of ctx.
+// because clients may already use the destination. If ctx ends during the first pass, it returns
+// the cause of ctx.
 //
 // It compares the whole tree again after the connection to the source was lost, and at the interval
 // rescan, because a change of an ACL causes no event. If rescan is zero, there is no regular
@@ -63,7 +63,13 @@ func (m *Mirror) finish(ctx context.Context, src store) error {
 	}
 	m.queue.markCopied()
 	m.verify = true
-	return m.pass(ctx)
+	if err := m.compareAll(ctx); err != nil {
+		return err
+	}
+	// Children that came and went, such as ephemeral ones, are pending changes of their parent's
+	// counter. Advancing it overwrites nothing.
+	m.verify = false
+	return m.advanceCounters(ctx)
 }
 
 // keepUp copies changes until ctx ends. Single changes are completed with the context work.

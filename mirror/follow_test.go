@@ -141,3 +141,15 @@ func TestOmissionsAreReported(t *testing.T) {
 	_, found := run(t, o, src+"/s", dst, (*mirror.Mirror).Compare)
 	assert.Equal(t, []string{"counter /ids"}, found)
 }
+
+func TestStoppedFollowAdvancesCountersOfDeletedChildren(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/s/member= ephemeral")
+	m := open(t, mirror.Options{}, addr+"/s", addr+"/d")
+	stop, done := follow(t, m)
+	require.NoError(t, c.Delete(t.Context(), "/s/member", client.AnyVersion))
+	stop()
+	require.NoError(t, <-done)
+	assert.Zero(t, m.Progress().Differences)
+	assert.Equal(t, "/d/0000000001", enqueue(t, c, "/d/"))
+}

@@ -16,8 +16,12 @@ import (
 // checkInterval is the interval at which Follow checks that the source responds. Tests lower it.
 var checkInterval = time.Second
 
-// checkTimeout limits one check. It is also how long a stopped Follow waits for a lost end.
-const checkTimeout = 5 * time.Second
+const (
+	// checkOverdue is the time without a response from the source after which it counts as lag.
+	checkOverdue = 2 * time.Second
+	// checkTimeout limits one check. It is also how long a stopped Follow waits for a lost end.
+	checkTimeout = 5 * time.Second
+)
 
 // ErrWentBack reports that a cluster lacks changes that it had before, as after a restore.
 var ErrWentBack = errors.New("the cluster has gone back in time; the destination may have newer " +
@@ -26,7 +30,9 @@ var ErrWentBack = errors.New("the cluster has gone back in time; the destination
 // monitor reports when the source is lost and when it is back, until ctx ends. It returns an error
 // if following cannot continue. Once stop has ended, it checks the destination too.
 func (m *Mirror) monitor(ctx, stop context.Context, src store) error {
-	for alive := time.Now(); sleep.For(ctx, checkInterval); {
+	alive := time.Now()
+	m.queue.recordCheck(alive, false)
+	for sleep.For(ctx, checkInterval) {
 		once, cancel := context.WithTimeout(ctx, checkTimeout)
 		end := &EndError{Err: src.check(once)}
 		patience := m.o.Patience
@@ -41,12 +47,12 @@ func (m *Mirror) monitor(ctx, stop context.Context, src store) error {
 		case ctx.Err() != nil:
 		case end.Err == nil:
 			alive = time.Now()
-			if m.queue.setLost(time.Time{}) {
+			if m.queue.recordCheck(alive, false) {
 				m.notify("the source is reachable again")
 			}
 		case errors.Is(end, ErrWentBack), time.Since(alive) > patience:
 			return end
-		case !end.Destination && m.queue.setLost(alive):
+		case !end.Destination && m.queue.recordCheck(alive, true):
 			m.notify(fmt.Sprintf("lost the source, so changes are not copied: %v", end.Err))
 		}
 	}

@@ -63,6 +63,16 @@ func (m *Mirror) checkOverlap(ctx context.Context) (err error) {
 
 // sameCluster looks for a lease of dst. A lease changes no key and no revision.
 func (e *etcdStore) sameCluster(ctx context.Context, dst *etcdStore) (same bool, err error) {
+	// Most clusters differ in their revisions. Then nothing must be written.
+	var revisions [3]int64
+	for i, end := range []*etcdStore{e, dst, e} {
+		if revisions[i], err = end.revision(ctx); err != nil {
+			return false, err
+		}
+	}
+	if !slices.IsSorted(revisions[:]) {
+		return false, nil
+	}
 	grant := pb.LeaseGrantRequest{TTL: probeTTL}
 	err = dst.do(ctx, func(ctx context.Context) error {
 		grant.ID = 1 + mathrand.Int64N(1<<62)

@@ -14,7 +14,7 @@ import (
 
 // ErrMasked reports an ACL with masked digests, which cannot be copied.
 var ErrMasked = errors.New("the server hides the password hashes in this ACL, because the user " +
-	"has no admin permission; use --src-auth or --acl=skip")
+	"has no admin permission; use --src-auth, or --acl=skip to make new nodes open to anyone")
 
 // errName reports a path that the destination does not accept.
 var errName = errors.New("the destination cannot have a node or key with this name")

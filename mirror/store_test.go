@@ -1,13 +1,16 @@
 package mirror
 
 import (
+	"context"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
 )
 
 func TestParseLocation(t *testing.T) {
@@ -134,4 +137,25 @@ func TestParseLocationHidesPassword(t *testing.T) {
 			t.Errorf("%s: %v, want %q and no password", s, err, want)
 		}
 	}
+}
+
+func TestUnresponsiveSourceCountsAsLag(t *testing.T) {
+	q := newChangeQueue()
+	_, lag, _ := q.backlog()
+	assert.Zero(t, lag, "without Follow")
+	assert.False(t, q.recordCheck(time.Now().Add(time.Hour), false))
+	_, lag, _ = q.backlog()
+	assert.Zero(t, lag)
+	q.recordCheck(time.Now().Add(-time.Hour), false)
+	_, lag, lost := q.backlog()
+	assert.GreaterOrEqual(t, lag, time.Hour)
+	assert.False(t, lost, "the check has not failed yet")
+}
+
+func TestCheckDoesNotWaitForRenewal(t *testing.T) {
+	z := &zkStore{renewing: semaphore.NewWeighted(1)}
+	require.True(t, z.renewing.TryAcquire(1))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	assert.ErrorIs(t, z.renew(ctx, nil), context.Canceled)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"zebu/internal/client"
 	"zebu/internal/sys/sleep"
@@ -52,8 +53,8 @@ type zkStore struct {
 	c          atomic.Pointer[client.Client]
 	queue      atomic.Pointer[changeQueue] // set by watch
 	landmark   atomic.Pointer[landmark]
-	renewing   sync.Mutex
-	events     sync.Map // *client.Client -> the number of its events that have been forwarded
+	renewing   *semaphore.Weighted // a lock for which a check need not wait
+	events     sync.Map            // *client.Client -> the number of its events that have been forwarded
 	eventLoops sync.WaitGroup
 }
 
@@ -75,6 +76,7 @@ func openZK(
 		auths:            auths,
 		login:            l.Login,
 		batch:            batchBytes,
+		renewing:         semaphore.NewWeighted(1),
 	}
 	z.dial = l.Dial
 	if z.dial == nil && l.TLS != nil {
@@ -170,8 +172,10 @@ func (z *zkStore) session() *client.Client { return z.c.Load() }
 
 // renew makes one attempt to replace the session old and to set the watch again.
 func (z *zkStore) renew(ctx context.Context, old *client.Client) error {
-	z.renewing.Lock()
-	defer z.renewing.Unlock()
+	if err := z.renewing.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer z.renewing.Release(1)
 	if z.session() != old {
 		return nil
 	}
