@@ -188,6 +188,19 @@ func TestMovedTreesAreWhole(t *testing.T) {
 	}
 }
 
+func TestZeroCounterStepsIgnoreCounters(t *testing.T) {
+	s := startSite(t)
+	values := strings.NewReplacer("$A", s.addr, "$DIR", s.dir, "$FILE", filepath.Join(t.TempDir(), "f"))
+	require.Empty(t, runRoute(t, "cli -server $A create /s; cli -server $A create /s/n0000000007; "+
+		"cli -server $A export /s $FILE; cli -server $A import -counter-steps 0 $FILE /imported; "+
+		"restore $DIR --path /s --as /restored --to $A --counter-steps 0; "+
+		"copy $A/s $A/copied --counter-steps 0; copy $A/s $A/copied --counter-steps 0 --verify", values))
+	for _, root := range []string{"/imported", "/restored", "/copied"} {
+		assert.EqualValues(t, 1, s.readTree(t, root)[""].nextNumber(), root)
+	}
+	assert.Contains(t, runRoute(t, "copy $A/s $A/copied --verify", values), "code 1: counter  /\n")
+}
+
 func checkMovedTree(t *testing.T, want, got map[string]movedNode, viaEtcd bool) {
 	require.Len(t, got, len(want))
 	for path, w := range want {

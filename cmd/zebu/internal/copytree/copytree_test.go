@@ -50,6 +50,7 @@ func TestCopyProgress(t *testing.T) {
 		{mirror.Progress{Visited: 500, Total: -1, Bytes: 30 << 20, Failed: 2}, mirror.Progress{}, "copy: 500 nodes, 30 MiB, 250 nodes/s, 2 failed"},
 		{mirror.Progress{Visited: 500, Total: 499, Bytes: 7}, mirror.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
 		{mirror.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, mirror.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
+		{mirror.Progress{Following: true, SourceLost: true, LagMillis: 10}, mirror.Progress{}, "copy: the source is lost; lag at least 1s"},
 	} {
 		assert.Equal(t, c.want, progressText("copy", c.now, c.before, 2*time.Second))
 	}
@@ -111,4 +112,10 @@ func TestSummaryCountsCounters(t *testing.T) {
 			assert.Contains(t, summaryText(s), want)
 		}
 	}
+}
+
+func TestAdviceKeepsACLsAndQuotas(t *testing.T) {
+	assert.Contains(t, copyHint(proto.ErrInvalidACL), "enable its authProvider")
+	assert.NotContains(t, copyHint(proto.ErrInvalidACL), "--acl=open")
+	assert.Contains(t, summaryText(Summary{Progress: mirror.Progress{Quotas: true}}), "has quotas")
 }
