@@ -155,6 +155,7 @@ func TestMovedTreesAreWhole(t *testing.T) {
 	routes := []struct {
 		name, commands string
 		viaEtcd        bool // it drops ACLs, null and the numbers of deleted nodes
+		occupied       bool // the destination has another tree
 		fails          bool
 	}{
 		{name: "copy", commands: "copy $A$SRC $B$DST; copy $A$SRC $B$DST --verify"},
@@ -162,6 +163,11 @@ func TestMovedTreesAreWhole(t *testing.T) {
 		{name: "export -a", commands: "cli -server $A export -a -format yaml $SRC $FILE" + thenImport},
 		{name: "restore", commands: "restore $DIR --path $SRC --as $DST --to $B"},
 		{name: "etcd", commands: "copy $A$SRC $ETCD$DST; copy $ETCD$DST $B$DST", viaEtcd: true},
+		{name: "copy over", commands: "copy $A$SRC $B$DST --delete", occupied: true},
+		{name: "import over", commands: "cli -server $A export -a $SRC $FILE; " +
+			"cli -server $B import -d $FILE $DST", occupied: true},
+		{name: "restore over", commands: "restore $DIR --path $SRC --as $DST --to $B " +
+			"--overwrite --delete", occupied: true},
 		{name: "few steps", commands: "copy $A$SRC $B$DST --counter-steps 1", fails: true},
 		{name: "to the parent", commands: "copy $A$SRC $ALIAS$TOP --delete", fails: true},
 	}
@@ -170,9 +176,16 @@ func TestMovedTreesAreWhole(t *testing.T) {
 			t.Run(fmt.Sprint(route.name, "/", seed), func(t *testing.T) {
 				top := fmt.Sprint("/s", seed, "-", i)
 				src, dst := top+"/src", top+"/dst"
-				_, _, err := a.zk.Create(t.Context(), client.Create{Path: top, ACL: client.OpenACL()})
-				require.NoError(t, err)
-				a.drawTree(t, rand.New(rand.NewPCG(seed, 1)), src, proto.Persistent, 3)
+				r := rand.New(rand.NewPCG(seed, 1))
+				draw := func(s *site, path string) {
+					_, _, err := s.zk.Create(t.Context(), client.Create{Path: top, ACL: client.OpenACL()})
+					require.NoError(t, err)
+					s.drawTree(t, r, path, proto.Persistent, 3)
+				}
+				draw(a, src)
+				if route.occupied {
+					draw(b, dst)
+				}
 				want := a.readTree(t, src)
 				failure := runRoute(t, route.commands, strings.NewReplacer(
 					"$ALIAS", alias(a.addr), "$A", a.addr, "$B", b.addr, "$ETCD", b.etcd, "$DIR", a.dir,
@@ -208,12 +221,12 @@ func checkMovedTree(t *testing.T, want, got map[string]movedNode, viaEtcd bool) 
 		require.True(t, exists, "%.80q is missing", path)
 		require.Equal(t, string(w.data), string(g.data), "the data of %.80q", path)
 		if parent, number, ok := cutNumber(path); ok {
-			require.Greater(t, got[parent].nextNumber(), number, "the number after %.80q", path)
+			assert.Greater(t, got[parent].nextNumber(), number, "the number after %.80q", path)
 		}
 		if !viaEtcd {
 			require.Equal(t, w.data == nil, g.data == nil, "null data of %.80q", path)
-			require.Equal(t, w.acl, g.acl, "the ACL of %.80q", path)
-			require.GreaterOrEqual(t, g.nextNumber(), w.nextNumber(), "the counter of %.80q", path)
+			assert.Equal(t, w.acl, g.acl, "the ACL of %.80q", path)
+			assert.GreaterOrEqual(t, g.nextNumber(), w.nextNumber(), "the counter of %.80q", path)
 		}
 	}
 }
