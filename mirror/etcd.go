@@ -40,6 +40,7 @@ type etcdStore struct {
 	allKeys          bool         // the prefix is empty, and keys need not begin with a slash
 	guarded          bool         // paths are whole keys, and a change fails if its key has changed
 	delivered        atomic.Int64 // the revision up to which the watch has reported all events
+	landmarks        landmarks[mvccpb.KeyValue]
 	stop             context.CancelFunc
 	tasks            sync.WaitGroup
 
@@ -175,6 +176,9 @@ func (e *etcdStore) get(
 
 // begin lists all keys at one revision.
 func (e *etcdStore) begin(ctx context.Context) (int, error) {
+	if err := e.check(ctx); err != nil {
+		return 0, err
+	}
 	for {
 		x, rev, err := e.list(ctx)
 		if errors.Is(err, rpctypes.ErrCompacted) {
@@ -194,7 +198,10 @@ func (e *etcdStore) begin(ctx context.Context) (int, error) {
 
 func (e *etcdStore) list(ctx context.Context) (x *index, rev int64, err error) {
 	x = newIndex()
-	add := func(kv *mvccpb.KeyValue) { x.add(pathOf(string(kv.Key[len(e.prefix):]))) }
+	add := func(kv *mvccpb.KeyValue) {
+		x.add(pathOf(string(kv.Key[len(e.prefix):])))
+		e.landmarks.record(kv.ModRevision, kv)
+	}
 	if e.prefix != "" {
 		err = e.scan(ctx, e.prefix, "", &rev, add)
 	}
@@ -399,6 +406,9 @@ func (e *etcdStore) handleEvent(ev *clientv3.Event, path string, f *changeQueue)
 	x := e.index
 	e.rev = max(e.rev, ev.Kv.ModRevision)
 	e.mu.Unlock()
+	if ev.Type == mvccpb.PUT {
+		e.landmarks.record(ev.Kv.ModRevision, ev.Kv)
+	}
 	for _, p := range x.update(path, ev.Type == mvccpb.PUT) {
 		f.add(p)
 	}

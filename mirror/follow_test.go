@@ -153,3 +153,63 @@ func TestStoppedFollowAdvancesCountersOfDeletedChildren(t *testing.T) {
 	assert.Zero(t, m.Progress().Differences)
 	assert.Equal(t, "/d/0000000001", enqueue(t, c, "/d/"))
 }
+
+// TestFollowKeepsCopyOfRestoredSource switches to a source that lacks the last change, but has
+// already had newer ones.
+func TestFollowKeepsCopyOfRestoredSource(t *testing.T) {
+	a, src := startServer(t)
+	old, restored := startServer(t)
+	b, dst := startServer(t)
+	createNodes(t, a, "/s=", "/s/lost=1")
+	createNodes(t, old, "/s=", "/s/a=", "/s/b=", "/s/c=")
+	addr, set := startSwitch(t, src)
+	m := open(t, mirror.Options{}, addr+"/s", dst+"/d")
+	stop, done := follow(t, m)
+	set(restored)
+	wait.Until(t, "an exit or a deletion", func() bool { return len(done)+int(m.Progress().Deleted) > 0 })
+	stop()
+	assert.ErrorIs(t, <-done, mirror.ErrWentBack)
+	assert.Equal(t, []string{"/d/lost=1"}, tree(t, b, "/d"))
+}
+
+func TestFollowCopiesDeletionsAfterOutage(t *testing.T) {
+	c, src := startServer(t)
+	b, dst := startServer(t)
+	createNodes(t, c, "/a=", "/b=")
+	addr, set := startSwitch(t, src)
+	m := open(t, mirror.Options{}, addr, dst+"/d")
+	stop, done := follow(t, m)
+	set("")
+	require.NoError(t, c.Delete(t.Context(), "/b", client.AnyVersion))
+	set(src)
+	wait.Until(t, "an exit or a deletion", func() bool { return len(done)+int(m.Progress().Deleted) > 0 })
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/a="}, tree(t, b, "/d"))
+}
+
+func TestFollowDetectsRestoredKeys(t *testing.T) {
+	// start returns a server that has had a put of each key, and a compaction for "compact".
+	start := func(keys string) string {
+		endpoints := zebutest.Start(t).EtcdEndpoints()
+		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+		require.NoError(t, err)
+		defer c.Close()
+		for key := range strings.FieldsSeq(keys) {
+			r, err := c.Put(t.Context(), key, "")
+			if err == nil && key == "compact" {
+				_, err = c.Compact(t.Context(), r.Header.Revision)
+			}
+			require.NoError(t, err)
+		}
+		return endpoints[0]
+	}
+	src := start("/s/a /s/b /s/b")
+	for _, history := range []string{"/s/a x x x x", "/s/a /s/b x x /s/b /s/b", "/s/a /s/b x x compact"} {
+		addr, set := startSwitch(t, src)
+		_, done := follow(t, open(t, mirror.Options{}, "etcd://"+addr+"/s", "etcd://"+src+"/d"))
+		set(start(history + strings.Repeat(" x", 5)))
+		wait.Until(t, history, func() bool { return len(done) > 0 })
+		assert.ErrorIs(t, <-done, mirror.ErrWentBack)
+	}
+}

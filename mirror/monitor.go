@@ -10,7 +10,6 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/sys/sleep"
-	"zebu/proto"
 )
 
 // checkInterval is the interval at which Follow checks that the source responds. Tests lower it.
@@ -22,10 +21,6 @@ const (
 	// checkTimeout limits one check. It is also how long a stopped Follow waits for a lost end.
 	checkTimeout = 5 * time.Second
 )
-
-// ErrWentBack reports that a cluster lacks changes that it had before, as after a restore.
-var ErrWentBack = errors.New("the cluster has gone back in time; the destination may have newer " +
-	"data, so compare with --verify before copying again")
 
 // monitor reports when the source is lost and when it is back, until ctx ends. It returns an error
 // if following cannot continue. Once stop has ended, it checks the destination too.
@@ -65,49 +60,6 @@ func (m *Mirror) notify(text string) {
 	}
 }
 
-// landmark is the latest change that was read from a followed source.
-type landmark struct {
-	path string
-	zxid proto.Zxid
-}
-
-func lastChange(s *proto.Stat) proto.Zxid { return max(s.Mzxid, s.Pzxid) }
-
-func (z *zkStore) recordLandmark(abs string, s *proto.Stat) {
-	for z.queue.Load() != nil {
-		old := z.landmark.Load()
-		if old != nil && old.zxid >= lastChange(s) {
-			return
-		}
-		if z.landmark.CompareAndSwap(old, &landmark{abs, lastChange(s)}) {
-			return
-		}
-	}
-}
-
-// checkHistory returns [ErrWentBack] unless the ensemble has the landmark, or has deleted it later.
-func (z *zkStore) checkHistory(ctx context.Context, c *client.Client) error {
-	l := z.landmark.Load()
-	if l == nil {
-		l = &landmark{path: "/"}
-	}
-	if err := c.Sync(ctx, "/"); err != nil {
-		return err
-	}
-	for path := l.path; ; path = parent(path) {
-		stat, err := c.Exists(ctx, path, false)
-		switch {
-		case errors.Is(err, proto.ErrNoNode) && path != "/":
-		case errors.Is(err, proto.ErrNoAuth):
-			return nil
-		case err == nil && lastChange(&stat) < l.zxid:
-			return ErrWentBack
-		default:
-			return err
-		}
-	}
-}
-
 // check also replaces a session without a connection, because servers that went back refuse it.
 func (z *zkStore) check(ctx context.Context) error {
 	c := z.session()
@@ -136,11 +88,6 @@ func (e *etcdStore) revision(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	return r.Header.Revision, nil
-}
-
-func (e *etcdStore) check(ctx context.Context) error {
-	_, err := e.revision(ctx)
-	return err
 }
 
 // flush gives up after requestTimeout, because some servers send no progress notifications.

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/semaphore"
+
+	"zebu/proto"
 )
 
 func TestParseLocation(t *testing.T) {
@@ -158,4 +160,46 @@ func TestCheckDoesNotWaitForRenewal(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	assert.ErrorIs(t, z.renew(ctx, nil), context.Canceled)
+}
+
+func TestLandmarkLeadsTo(t *testing.T) {
+	// The node is the second child of its parent, whose first child has been deleted.
+	above := proto.Stat{Czxid: 5, Pzxid: 10, Cversion: 3, NumChildren: 1}
+	stat := proto.Stat{Czxid: 10, Mzxid: 20, Pzxid: 15, Version: 4, Cversion: 2, NumChildren: 2}
+	for name, c := range map[string]struct {
+		path string
+		now  proto.Stat
+		want bool
+	}{
+		"unchanged":        {"/a/b/c", stat, true},
+		"older":            {"/a/b/c", proto.Stat{Czxid: 10, Mzxid: 19, Version: 4, Cversion: 4}, false},
+		"fewer writes":     {"/a/b/c", proto.Stat{Czxid: 10, Mzxid: 30, Version: 3, Cversion: 4}, false},
+		"fewer children":   {"/a/b/c", proto.Stat{Czxid: 10, Mzxid: 30, Version: 5, Cversion: 2}, false},
+		"created again":    {"/a/b/c", proto.Stat{Czxid: 30, Mzxid: 30}, true},
+		"its predecessor":  {"/a/b/c", proto.Stat{Czxid: 7, Mzxid: 30}, false},
+		"deleted":          {"/a/b", proto.Stat{Czxid: 5, Pzxid: 30, Cversion: 4}, true},
+		"never created":    {"/a/b", proto.Stat{Czxid: 5, Pzxid: 30, Cversion: 7, NumChildren: 5}, false},
+		"a new parent":     {"/a/b", proto.Stat{Czxid: 30, Pzxid: 30}, true},
+		"a deleted parent": {"/a", proto.Stat{Czxid: 1, Pzxid: 30}, true},
+	} {
+		m := nodeMark{"/a/b/c", stat, &above}
+		assert.Equal(t, c.want, m.leadsTo(&nodeMark{path: c.path, stat: c.now}), name)
+	}
+	root := nodeMark{path: "/", stat: proto.Stat{Pzxid: 30, Cversion: 1, NumChildren: 1}}
+	assert.True(t, (&nodeMark{path: "/a", stat: stat}).leadsTo(&root), "the first deletion below /")
+}
+
+func TestLaterChangeDoesNotHideCheckedLandmark(t *testing.T) {
+	var l landmarks[string]
+	var seen []string
+	verify := func(s *string) (*string, error) {
+		seen = append(seen, *s)
+		return s, nil
+	}
+	l.record(2, new("old"))
+	l.record(1, new("older"))
+	require.NoError(t, l.check(verify))
+	l.record(3, new("new"))
+	require.NoError(t, l.check(verify))
+	assert.Equal(t, []string{"old", "old", "new"}, seen)
 }

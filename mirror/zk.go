@@ -44,16 +44,16 @@ type zkStore struct {
 	auths            []Auth
 	dial             client.DialFunc // nil for plain text
 	login            client.Login    // nil without SASL
-	batch            int             // largest size of a transaction in bytes; write lowers it
+	batch            int             // largest transaction in bytes; write lowers it
 	guarded          bool            // changes fail if the node is not as it was compared
 
-	borrowed    bool              // the session is the caller's, so it is neither replaced nor closed
+	borrowed    bool              // the caller owns the session, so it is never replaced
 	unconfirmed func(changes int) // see PlanOptions
 
 	c          atomic.Pointer[client.Client]
 	queue      atomic.Pointer[changeQueue] // set by watch
-	landmark   atomic.Pointer[landmark]
-	renewing   *semaphore.Weighted // a lock for which a check need not wait
+	landmarks  landmarks[nodeMark]
+	renewing   *semaphore.Weighted // a lock that a check can give up on
 	events     sync.Map            // *client.Client -> the number of its events that have been forwarded
 	eventLoops sync.WaitGroup
 }
@@ -284,7 +284,9 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		}
 		data, stat, err := c.Get(ctx, abs, false)
 		aclErr := both.Wait()
-		z.recordLandmark(abs, &stat)
+		if err == nil && z.queue.Load() != nil {
+			z.landmarks.record(int64(lastChange(&stat)), &nodeMark{path: abs, stat: stat})
+		}
 		n.data, n.ephemeral = data, stat.EphemeralOwner != 0
 		n.version, n.aclVersion, n.counter = stat.Version, stat.Aversion, counterOf(&stat)
 		if err == nil && stat.NumChildren > 0 {
