@@ -93,6 +93,9 @@ func (im *importer) reportStopped(steps int, err error) {
 		unknown = fmt.Sprintf(" %d more changes may have been made: the server did not respond.", n)
 	}
 	advice := "Run it again to continue."
+	if errors.Is(err, proto.ErrNoAuth) {
+		advice = "Run it again as a user whom the ACLs, including those in the file, allow this."
+	}
 	if large, ok := errors.AsType[*mirror.RequestError](err); ok && large.Size > smallRequest {
 		advice = fmt.Sprintf("The server closes the connection each time at a request of about "+
 			"%d bytes, which is probably larger than its jute.maxbuffer. Raise that limit on all "+

@@ -217,6 +217,13 @@ func TestImportKeepsExistingACLsAndOmittedParents(t *testing.T) {
 	assert.Equal(t, "~ /a/x\n", run(t, o, text, "diff", "-a", "/app", "-f", "-").out)
 }
 
+func TestImportBelowReadOnlyParent(t *testing.T) {
+	const text = `{root: /r, nodes: [{path: /, defaultAcl: [{scheme: world, id: anyone, perms: r}]}, {path: /a}]}`
+	got := run(t, startWithTree(t), text, "import", "-")
+	assert.Equal(t, ExitPermission, got.code)
+	assert.Contains(t, got.err, "stopped after 1 of 2 changes. Run it again as a user whom the ACLs")
+}
+
 func TestImportWithoutCounterFollowsNames(t *testing.T) {
 	o := startWithTree(t)
 	const text = `{root: /q, nodes: [{path: /n0000000300}, {path: /at1791000000}]}`
@@ -225,6 +232,13 @@ func TestImportWithoutCounterFollowsNames(t *testing.T) {
 	assert.Contains(t, run(t, o, "", "create", "-s", "/q/n").err, "/q/n0000000301")
 	got := run(t, o, `{root: /r, nodes: [{path: /n0020000000}]}`, "import", "-")
 	assert.Contains(t, got.err, "needs 20000000 steps")
+}
+
+func TestExportTellsIDsFromSequenceNumbers(t *testing.T) {
+	o := startWithTree(t)
+	text := run(t, o, "create /u\ncreate /u/0900000000\nexport /u\n").out
+	got := run(t, o, text, "import", "-", "/again")
+	assert.Zero(t, got.code, got.err)
 }
 
 func TestImportLeavesLaterChange(t *testing.T) {
