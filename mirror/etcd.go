@@ -25,11 +25,12 @@ const (
 	// etcdOps is the largest number of operations in a transaction. It is etcd's default for
 	// --max-txn-ops.
 	etcdOps = 128
-	// pageSize is the number of keys per request when keys are listed.
-	pageSize = 5000
 	// requestTimeout is the timeout of one request.
 	requestTimeout = 10 * time.Second
 )
+
+// pageSize is the number of keys per request when keys are listed. Tests lower it.
+var pageSize int64 = 5000
 
 // etcdStore is a prefix of etcd keys. The path /a/b stands for the key PREFIX/a/b, and the root for
 // the key PREFIX.

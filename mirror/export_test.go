@@ -2,4 +2,4 @@ package mirror
 
 import "time"
 
-func init() { checkInterval = 10 * time.Millisecond }
+func init() { checkInterval, pageSize = 10*time.Millisecond, 3 }

@@ -33,11 +33,17 @@ func open(t *testing.T, o mirror.Options, src, dst string) *mirror.Mirror {
 	return m
 }
 
-// follow follows until the first pass is complete. done receives the result of Follow.
-func follow(t *testing.T, m *mirror.Mirror) (stop func(), done chan error) {
+// start starts to follow. done receives the result of Follow.
+func start(t *testing.T, m *mirror.Mirror) (stop func(), done chan error) {
 	ctx, stop := context.WithCancel(t.Context())
 	done = make(chan error, 1)
 	go func() { done <- m.Follow(ctx, 0) }()
+	return stop, done
+}
+
+// follow is like start, and waits for the first pass.
+func follow(t *testing.T, m *mirror.Mirror) (stop func(), done chan error) {
+	stop, done = start(t, m)
 	wait.Until(t, "the first pass", func() bool { return m.Progress().Following })
 	return stop, done
 }
@@ -101,10 +107,12 @@ func TestFollowKeys(t *testing.T) {
 	m := open(t, mirror.Options{}, "etcd://"+endpoints[0]+"/s", "etcd://"+endpoints[0]+"/d")
 	stop, done := follow(t, m) // it waits for the first key
 	put("/s//\xff/")
+	put("/s-next") // it sorts between /s and /s/
 	put("/unrelated")
 	stop()
 	require.NoError(t, <-done)
 	assert.EqualValues(t, 1, m.Progress().Created)
+	assert.Zero(t, m.Progress().Failed)
 	assert.Zero(t, m.Progress().Differences)
 
 	addr, set := startSwitch(t, endpoints[0])
@@ -133,7 +141,7 @@ func TestOmissionsAreReported(t *testing.T) {
 	c, src := startServer(t)
 	_, dst := startServer(t)
 	createNodes(t, c, "/s=", "/s/zookeeper=1", "/s/ids=", "/zookeeper/quota/s=", "/zookeeper/quota/s/x=")
-	consume(t, c, "/s/ids", 5)
+	consume(t, c, "/s/ids", 1)
 	p, _ := run(t, mirror.Options{CounterSteps: -1}, src+"/s", dst, (*mirror.Mirror).Copy)
 	assert.EqualValues(t, 1, p.Failed, "/zookeeper")
 	assert.True(t, p.Quotas)
@@ -188,28 +196,62 @@ func TestFollowCopiesDeletionsAfterOutage(t *testing.T) {
 	assert.Equal(t, []string{"/d/a="}, tree(t, b, "/d"))
 }
 
-func TestFollowDetectsRestoredKeys(t *testing.T) {
-	// start returns a server that has had a put of each key, and a compaction for "compact".
-	start := func(keys string) string {
-		endpoints := zebutest.Start(t).EtcdEndpoints()
-		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
-		require.NoError(t, err)
-		defer c.Close()
+// startKeys starts a server, and returns its address and a function that writes to it. That puts
+// each key of a list. It deletes those that begin with a minus, and compacts after "compact".
+func startKeys(t *testing.T, history string) (addr string, write func(keys string)) {
+	endpoints := zebutest.Start(t).EtcdEndpoints()
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	require.NoError(t, err)
+	t.Cleanup(func() { c.Close() })
+	write = func(keys string) {
 		for key := range strings.FieldsSeq(keys) {
-			r, err := c.Put(t.Context(), key, "")
+			op := clientv3.OpPut(key, "")
+			if key[0] == '-' {
+				op = clientv3.OpDelete(key[1:])
+			}
+			r, err := c.Txn(t.Context()).Then(op).Commit()
 			if err == nil && key == "compact" {
 				_, err = c.Compact(t.Context(), r.Header.Revision)
 			}
 			require.NoError(t, err)
 		}
-		return endpoints[0]
 	}
-	src := start("/s/a /s/b /s/b")
-	for _, history := range []string{"/s/a x x x x", "/s/a /s/b x x /s/b /s/b", "/s/a /s/b x x compact"} {
+	write(history)
+	return endpoints[0], write
+}
+
+func TestFollowDetectsRestoredKeys(t *testing.T) {
+	for _, history := range []string{"/s/a x x x /s/a", "/s/a x x x compact"} {
+		src, write := startKeys(t, "/s/a")
+		restored, _ := startKeys(t, history+" x x")
 		addr, set := startSwitch(t, src)
-		_, done := follow(t, open(t, mirror.Options{}, "etcd://"+addr+"/s", "etcd://"+src+"/d"))
-		set(start(history + strings.Repeat(" x", 5)))
+		m := open(t, mirror.Options{}, "etcd://"+addr+"/s", "etcd://"+src+"/d")
+		_, done := follow(t, m)
+		write("/s/a")
+		wait.Until(t, "the change", func() bool { return m.Progress().Changes > 0 })
+		set(restored)
 		wait.Until(t, history, func() bool { return len(done) > 0 })
 		assert.ErrorIs(t, <-done, mirror.ErrWentBack)
 	}
+}
+
+func TestFollowKeysOfTwinClusters(t *testing.T) {
+	const history = "/s/a /s/b /s/c /s/d"
+	a, write := startKeys(t, history)
+	b, _ := startKeys(t, history) // it has the same revision
+	o := mirror.Options{Delete: true}
+	typo := open(t, o, "etcd://"+a+"/typo", "etcd://"+b+"/s")
+	stop, done := start(t, typo)
+	wait.Until(t, "an exit or a pass", func() bool { return len(done) > 0 || typo.Progress().Following })
+	stop()
+	require.ErrorIs(t, <-done, mirror.ErrNoSource)
+	require.Zero(t, typo.Progress().Deleted)
+
+	m := open(t, o, "etcd://"+a+"/s", "etcd://"+b+"/s")
+	stop, done = follow(t, m)
+	assert.EqualValues(t, 4, m.Progress().Total)
+	write("-/s/d compact")
+	wait.Until(t, "the deletion", func() bool { return m.Progress().Deleted == 1 })
+	stop()
+	assert.NoError(t, <-done)
 }

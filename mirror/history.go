@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -21,39 +22,44 @@ import (
 var ErrWentBack = errors.New("the cluster has gone back in time; the destination may have newer " +
 	"data, so compare with --verify before copying again")
 
-// landmarks are the latest change that was read, and the result of the last check. Only a check
-// replaces the second, so a change from another history cannot hide it.
+// maxLandmarks limits the requests of a check.
+const maxLandmarks = 4
+
+// landmarks are the result of the last check, the first changes after it, and the latest change.
+// So changes from another history cannot displace the older ones before a check.
 type landmarks[T any] struct {
-	mu              sync.Mutex
-	latest, checked *T
-	position        int64 // the zxid or revision of latest
+	mu       sync.Mutex
+	marks    []*T
+	position int64 // the zxid or revision of the latest change
 }
 
 func (l *landmarks[T]) record(position int64, mark *T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if position >= l.position { // a new child, which is read later, shows more than its parent
-		l.position, l.latest = position, mark
+		l.position = position
+		l.marks = append(l.marks[:min(len(l.marks), maxLandmarks-1)], mark)
 	}
 }
 
-// check calls verify for both landmarks. That returns the one to check next.
+// check calls verify for each landmark. The result for the latest one replaces them all.
 func (l *landmarks[T]) check(verify func(*T) (*T, error)) (err error) {
 	l.mu.Lock()
-	marks := []*T{l.checked, l.latest}
+	checked := slices.Clone(l.marks)
 	l.mu.Unlock()
 	var next *T
-	for _, mark := range marks {
-		if mark != nil && err == nil {
-			next, err = verify(mark)
+	for _, mark := range checked {
+		if next, err = verify(mark); err != nil {
+			return err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err == nil {
-		l.checked = next
+	if next != nil {
+		l.marks = slices.DeleteFunc(l.marks, func(m *T) bool { return slices.Contains(checked, m) })
+		l.marks = slices.Insert(l.marks, 0, next)
 	}
-	return err
+	return nil
 }
 
 // nodeMark is the metadata of a node.
@@ -88,11 +94,10 @@ func (m *nodeMark) leadsTo(now *nodeMark) bool {
 
 // checkHistory returns [ErrWentBack] if the ensemble lacks a landmark.
 func (z *zkStore) checkHistory(ctx context.Context, c *client.Client) error {
-	if err := c.Sync(ctx, "/"); err != nil {
-		return err
-	}
-	return z.landmarks.check(func(m *nodeMark) (*nodeMark, error) {
-		err := c.Sync(ctx, "/") // another session may have read the landmark just now
+	// The sync must follow the choice of landmarks, which another session may have read.
+	synced := sync.OnceValue(func() error { return c.Sync(ctx, "/") })
+	err := z.landmarks.check(func(m *nodeMark) (*nodeMark, error) {
+		err := synced()
 		for now := (nodeMark{path: m.path}); err == nil; now = (nodeMark{path: parent(now.path)}) {
 			if above, err := c.Exists(ctx, parent(now.path), false); err == nil {
 				now.above = &above
@@ -111,6 +116,7 @@ func (z *zkStore) checkHistory(ctx context.Context, c *client.Client) error {
 		}
 		return nil, err
 	})
+	return cmp.Or(err, synced())
 }
 
 // check returns [ErrWentBack] if the cluster lacks a landmark. It cannot tell that for a key that

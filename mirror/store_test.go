@@ -199,7 +199,10 @@ func TestLaterChangeDoesNotHideCheckedLandmark(t *testing.T) {
 	l.record(2, new("old"))
 	l.record(1, new("older"))
 	require.NoError(t, l.check(verify))
-	l.record(3, new("new"))
+	for i, name := range []string{"a", "b", "c", "d"} {
+		l.record(int64(3+i), &name)
+	}
 	require.NoError(t, l.check(verify))
-	assert.Equal(t, []string{"old", "old", "new"}, seen)
+	require.NoError(t, l.check(verify))
+	assert.Equal(t, []string{"old", "old", "a", "b", "d", "d"}, seen)
 }

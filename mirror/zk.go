@@ -54,7 +54,7 @@ type zkStore struct {
 	queue      atomic.Pointer[changeQueue] // set by watch
 	landmarks  landmarks[nodeMark]
 	renewing   *semaphore.Weighted // a lock that a check can give up on
-	events     sync.Map            // *client.Client -> the number of its events that have been forwarded
+	events     sync.Map            // *client.Client -> the number of its forwarded events
 	eventLoops sync.WaitGroup
 }
 
