@@ -164,10 +164,16 @@ func TestMovedTreesAreWhole(t *testing.T) {
 		{name: "restore", commands: "restore $DIR --path $SRC --as $DST --to $B"},
 		{name: "etcd", commands: "copy $A$SRC $ETCD$DST; copy $ETCD$DST $B$DST", viaEtcd: true},
 		{name: "copy over", commands: "copy $A$SRC $B$DST --delete", occupied: true},
-		{name: "import over", commands: "cli -server $A export -a $SRC $FILE; " +
-			"cli -server $B import -d $FILE $DST", occupied: true},
-		{name: "restore over", commands: "restore $DIR --path $SRC --as $DST --to $B " +
-			"--overwrite --delete", occupied: true},
+		{
+			name:     "import over",
+			commands: "cli -server $A export -a $SRC $FILE; cli -server $B import -d $FILE $DST",
+			occupied: true,
+		},
+		{
+			name:     "restore over",
+			commands: "restore $DIR --path $SRC --as $DST --to $B --overwrite --delete",
+			occupied: true,
+		},
 		{name: "few steps", commands: "copy $A$SRC $B$DST --counter-steps 1", fails: true},
 		{name: "to the parent", commands: "copy $A$SRC $ALIAS$TOP --delete", fails: true},
 	}
