@@ -255,3 +255,21 @@ func TestFollowKeysOfTwinClusters(t *testing.T) {
 	stop()
 	assert.NoError(t, <-done)
 }
+
+func TestStoppedFollowReportsMissedDeletion(t *testing.T) {
+	c, src := startServer(t)
+	createNodes(t, c, "/s=", "/s/a=")
+	addr, set := startSwitch(t, src)
+	o := mirror.Options{Notify: func(text string) {
+		if strings.HasPrefix(text, "stopping") {
+			set("")
+			assert.NoError(t, c.Delete(t.Context(), "/s/a", client.AnyVersion))
+			set(src)
+		}
+	}}
+	m := open(t, o, addr+"/s", src+"/d")
+	stop, done := follow(t, m)
+	stop()
+	require.NoError(t, <-done)
+	assert.EqualValues(t, 1, m.Progress().Differences)
+}
