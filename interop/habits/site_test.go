@@ -145,7 +145,11 @@ func (s *site) run(h runbook) outcome {
 	present := func(s *site) []*member {
 		return slices.DeleteFunc(all(s), func(m *member) bool { return m.ID == h.absent })
 	}
-	for _, do := range append([]step{start(present), write("a")}, h.steps...) {
+	first := start(present)
+	if h.absent != 0 {
+		first = startWithout(present)
+	}
+	for _, do := range append([]step{first, write("a")}, h.steps...) {
 		do(s)
 		s.checkNames()
 	}

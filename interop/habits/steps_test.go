@@ -74,6 +74,16 @@ func launch(w who) step {
 // start starts members, and waits until all started members serve.
 func start(w who) step { return sequence(each(w, (*site).launch), awaitService) }
 
+// startWithout starts members that lack the consent of others. On zebu, it runs the printed command.
+func startWithout(w who) step {
+	return sequence(launch(w), func(s *site) {
+		if wayOut := s.settle(); s.isZebu {
+			require.NotNil(s.T, wayOut, "zebu names no command")
+			s.follow(*wayOut)
+		}
+	}, awaitService)
+}
+
 func awaitService(s *site) {
 	for _, m := range started(s) {
 		wait.Until(s.T, fmt.Sprint("the service of member ", m), func() bool {

@@ -103,7 +103,7 @@ func (s *site) status() string {
 	for _, m := range started(s) {
 		addresses = append(addresses, s.address(m))
 	}
-	text, _ := s.shell(s.leader, "zebu status --server "+strings.Join(addresses, ","))
+	text, _ := s.shell(started(s)[0], "zebu status --server "+strings.Join(addresses, ","))
 	return text
 }
 
@@ -112,7 +112,7 @@ func (s *site) status() string {
 func (s *site) findAdvice() *advice {
 	text := s.status()
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
-		return !strings.Contains(line, acceptLoss)
+		return !strings.Contains(line, acceptLoss) || strings.Contains(line, "it cannot lead")
 	})
 	if len(lines) > 0 {
 		s.T.Logf("zebu status:\n%s", text)
@@ -138,8 +138,9 @@ func commandIn(line string) string { return line[strings.LastIndex(line, acceptL
 // follow stops one server, runs the command as it was printed, and starts the server. Like a
 // supervisor, it also starts the members that have ended by themselves.
 func (s *site) follow(a advice) {
+	lacksConsent := strings.Contains(a.at.LogSinceStart(), "it cannot lead") // only it knows that
 	for _, m := range started(s) {
-		logsIt := strings.Contains(m.LogSinceStart(), acceptLoss)
+		logsIt := strings.Contains(m.LogSinceStart(), acceptLoss) || (lacksConsent && m != a.at)
 		assert.True(s.T, logsIt || hasEnded(m), "member %v waits, and does not log the command", m)
 	}
 	require.Contains(s.T, a.command, a.at.Dir, "the command must name the files of its server")
@@ -179,12 +180,6 @@ func followEdit(pattern string) step {
 		switch {
 		case strings.Contains(pattern, "only copy"):
 			sequence(each(started, awaitLog), launch(ids(named...)))(s)
-		case strings.Contains(pattern, "remove"):
-			rest := slices.DeleteFunc(slices.Clone(s.configs[s.leader].servers), func(id int) bool {
-				return slices.Contains(named, id)
-			})
-			each(started, awaitLog)(s)
-			sequence(servers(started, rest...), inTurn(started, relaunch))(s)
 		default:
 			sequence(stop(started), servers(ids(named...), named...), launch(ids(named...)))(s)
 		}

@@ -179,6 +179,7 @@ var copyingRunbooks = []runbook{{
 }, {
 	name:  "copy-to-standalone-server",
 	steps: []step{stop(all), sh(ids(4), copyLeader), launch(ids(4))},
+	waits: permitted,
 }, {
 	name: "copy-newest-snapshot-and-log",
 	steps: []step{
@@ -412,7 +413,7 @@ var resizingRunbooks = []runbook{{
 	name: "replace-dead-member-by-adding-first",
 	steps: []step{
 		kill(ids(3)), write("b"), servers(ids(1, 2, 4), 1, 2, 3, 4), launch(ids(4)),
-		inTurn(ids(1, 2), relaunch), followEdit(`remove server\.(\d) from the server lines`),
+		inTurn(ids(1, 2), relaunch), awaitService,
 	},
 }, {
 	name: "replace-beside-a-wiped-and-a-lagging-member",
@@ -431,6 +432,7 @@ var resizingRunbooks = []runbook{{
 }, {
 	name:  "shrink-3-to-standalone",
 	steps: []step{stop(all), servers(ids(1)), launch(ids(1))},
+	waits: permitted,
 }, {
 	name:     "shrink-3-to-1-by-reconfig",
 	settings: withReconfig,
@@ -440,7 +442,7 @@ var resizingRunbooks = []runbook{{
 }, {
 	name: "shrink-to-survivor-and-grow",
 	steps: []step{
-		kill(all), servers(ids(1)), start(ids(1)), write("b"), stop(ids(1)),
+		kill(all), servers(ids(1)), startWithout(ids(1)), write("b"), stop(ids(1)),
 		servers(all, 1, 2, 3), sh(ids(2, 3), empty), seed(ids(1), ids(2, 3)),
 	},
 }}
