@@ -77,7 +77,9 @@ func start(w who) step { return sequence(each(w, (*site).launch), awaitService) 
 // startWithout starts members that lack the consent of others. On zebu, it runs the printed command.
 func startWithout(w who) step {
 	return sequence(launch(w), func(s *site) {
-		if wayOut := s.settle(); s.isZebu {
+		s.leader = w(s)[0] // until the next write
+		wayOut := s.settle()
+		if s.isZebu {
 			require.NotNil(s.T, wayOut, "zebu names no command")
 			s.follow(*wayOut)
 		}

@@ -103,7 +103,7 @@ func (s *site) status() string {
 	for _, m := range started(s) {
 		addresses = append(addresses, s.address(m))
 	}
-	text, _ := s.shell(started(s)[0], "zebu status --server "+strings.Join(addresses, ","))
+	text, _ := s.shell(s.leader, "zebu status --server "+strings.Join(addresses, ","))
 	return text
 }
 
