@@ -99,14 +99,6 @@ var answers = map[string][]answer{
 			"`step-disk-leader-long`: time without writes",
 			"`step-disk-leader-long`: time without writes if the leader's disk stalls for 14 s (s)",
 		},
-		{
-			"against etcd, `step-read-idle`: latency of a quorum read at the leader",
-			"`step-read-idle`: a linearizable read at an idle leader, with fsyncs of 200 ms (ms)",
-		},
-		{
-			"`step-read-weak`: latency of a leader read",
-			"`step-read-weak`: `sync` and a read at a busy leader, with fsyncs of 200 ms (ms)",
-		},
 	},
 	"Slow disks and pauses": {
 		{
