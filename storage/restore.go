@@ -54,7 +54,18 @@ const initializeName = files.Initialize
 func (s *Store) Restore(
 	b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error,
 ) (Restored, error) {
+	return s.RestoreIf(b, apply, func() error { return nil })
+}
+
+// RestoreIf is like [Store.Restore], but also refuses a complete history if check fails after the
+// last transaction.
+func (s *Store) RestoreIf(
+	b Builder, apply func(hdr *proto.TxnHeader, txn, body []byte) error, check func() error,
+) (Restored, error) {
 	res, err := s.restore(b, apply)
+	if err == nil {
+		err = check()
+	}
 	if err != nil {
 		return res, fmt.Errorf("restore: %w", err)
 	}

@@ -187,12 +187,15 @@ func (r *recoverer) readLog() (err error) {
 		}
 		return nil
 	}
-	r.Info, err = r.h.Store.Restore(rep.Loader(), replay)
+	checkLineage := func() (err error) {
+		if r.h.Member && r.accepting == nil { // an accepted loss begins a new lineage
+			_, err = voting.Lineage(r.h.Store, rep.Applied())
+		}
+		return err
+	}
+	r.Info, err = r.h.Store.RestoreIf(rep.Loader(), replay, checkLineage)
 	if err == nil {
 		err = rep.DigestError()
-	}
-	if err == nil && r.h.Member && r.accepting == nil { // an accepted loss begins a new lineage
-		_, err = voting.Lineage(r.h.Store, rep.Applied())
 	}
 	reason, damaged := storage.CorruptionReason(err)
 	r.h.isIncomplete = errors.As(err, new(*storage.IncompleteError))
