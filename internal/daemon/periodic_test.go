@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,30 +77,37 @@ func TestStopEndsWhenTheServerHangsLater(t *testing.T) {
 	})
 }
 
-// A member learns the client URLs of one that starts later, although no client asks for them. A
-// member that has been removed stops.
+// A member learns the new client URL of one that restarts, although no client asks for it. A member
+// that has been removed stops.
 func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 	t.Parallel()
-	port, err := freeport.NextRange(6)
+	port, err := freeport.NextRange(7)
 	require.NoError(t, err)
 	url := func(n int) string { return fmt.Sprint("http://127.0.0.1:", port+n) }
 	cluster := fmt.Sprintf("m0=%s,m1=%s,m2=%s", url(0), url(1), url(2))
 	var ready atomic.Int64
-	start := func(i int) (*EtcdMember, *Daemon, <-chan error) {
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	start := func(ctx context.Context, i int, clientURL string) (*EtcdMember, *Daemon, <-chan error) {
 		m, d := openEtcdMember(t, fmt.Sprint("--name=m", i), "--initial-cluster="+cluster,
-			"--listen-peer-urls="+url(i), "--initial-advertise-peer-urls="+url(i),
-			"--listen-client-urls="+url(3+i), "--advertise-client-urls="+url(3+i))
+			"--listen-peer-urls="+url(i), "--initial-advertise-peer-urls="+url(i), "--data-dir="+dirs[i],
+			"--listen-client-urls="+clientURL, "--advertise-client-urls="+clientURL)
 		m.OnReady = func() { ready.Add(1) }
 		ended := make(chan error, 1)
-		go func() { ended <- d.Run(t.Context()); close(ended) }()
+		go func() { ended <- d.Run(ctx); close(ended) }()
 		t.Cleanup(func() { <-ended })
 		return m, d, ended
 	}
-	first, firstDaemon, _ := start(0)
-	start(1)
-	last, _, ended := start(2)
-	wait.Until(t, "the URLs of the last member", func() bool {
-		return first.data.KnowsAll(firstDaemon.Server().Members()) && ready.Load() == 3
+	first, firstDaemon, _ := start(t.Context(), 0, url(3))
+	start(t.Context(), 1, url(4))
+	ctx, stop := context.WithCancel(t.Context())
+	_, _, ended := start(ctx, 2, url(5))
+	wait.Until(t, "three members that are ready", func() bool { return ready.Load() == 3 })
+	stop()
+	<-ended
+	last, _, ended := start(t.Context(), 2, url(6))
+	listed := firstDaemon.Server().Members().Member(last.data.Config.Quorum.ServerID)
+	wait.Until(t, "the new URL of the last member", func() bool {
+		return slices.Contains(first.data.Describe(listed).ClientURLs, url(6)) && ready.Load() == 4
 	})
 
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url(3)}, Logger: zap.NewNop()})
@@ -118,7 +126,7 @@ func TestEtcdMembersFollowTheirCluster(t *testing.T) {
 
 func openEtcdMember(t *testing.T, args ...string) (*EtcdMember, *Daemon) {
 	t.Helper()
-	flags, err := etcdflags.Parse(append(args, "--data-dir="+t.TempDir()), nil)
+	flags, err := etcdflags.Parse(append([]string{"--data-dir=" + t.TempDir()}, args...), nil)
 	require.NoError(t, err)
 	m, err := OpenEtcdMember(t.Context(), flags, zap.NewNop())
 	require.NoError(t, err)
