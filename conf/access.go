@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -140,7 +141,15 @@ func (l *loader) checkDiscoveryAccess() {
 	}
 }
 
+// loopbackNames are the names of the loopback addresses in the usual /etc/hosts files.
+var loopbackNames = []string{
+	"localhost", "localhost.localdomain", "localhost4", "localhost4.localdomain4",
+	"localhost6", "localhost6.localdomain6", "ip6-localhost", "ip6-loopback",
+}
+
 // IsLoopback reports whether other hosts cannot reach the address.
 func (h HostPort) IsLoopback() bool {
-	return h.Host == "localhost" || h.Host == "::1" || strings.HasPrefix(h.Host, "127.")
+	host, _, _ := strings.Cut(strings.ToLower(h.Host), "%") // without an IPv6 zone
+	return net.ParseIP(host).IsLoopback() ||
+		slices.Contains(loopbackNames, strings.TrimSuffix(host, "."))
 }

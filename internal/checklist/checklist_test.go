@@ -17,11 +17,16 @@ func TestUnfit(t *testing.T) {
 	const provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
 	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 	for lines, want := range map[string]string{
-		"":                              "",
-		"forceSync=no\nskipACL=yes":     "forceSync,skipACL",
-		noAdmin:                         metrics,
-		"admin.serverAddress=127.0.0.1": metrics,
-		noAdmin + provider:              "",
+		"":                                     "",
+		"forceSync=no\nskipACL=yes":            "forceSync,skipACL",
+		noAdmin:                                metrics,
+		"admin.serverAddress=127.0.0.1":        metrics,
+		"admin.serverAddress=0:0:0:0:0:0:0:1":  metrics,
+		"admin.serverAddress=::ffff:127.0.0.1": metrics,
+		"admin.serverAddress=ip6-localhost":    metrics,
+		"admin.serverAddress=LOCALHOST.":       metrics,
+		"admin.serverAddress=127.example.com":  "",
+		noAdmin + provider:                     "",
 		noAdmin + provider + "metricsProvider.httpHost=localhost": metrics,
 		"zebu.admin.superOnly=false":                              SuperOnlyKey,
 		"zebu.session.derivedPasswords=true":                      "zebu.session.derivedPasswords",
