@@ -20,7 +20,7 @@ func (c *call) withACLHint(ctx context.Context, err error) error {
 		return err
 	}
 	path := failed.path
-	if slices.Contains([]string{"create", "delete", "deleteall"}, c.cmd.name) {
+	if slices.Contains([]string{"create", "delete"}, c.cmd.name) {
 		path = parent(path)
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclTimeout)

@@ -121,3 +121,16 @@ func TestDeleteAllSyncsBeforeItCallsATreeMissing(t *testing.T) {
 	})
 	assert.Zero(t, run(t, lagging, "deleteall /new").code)
 }
+
+func TestDeleteAllNamesTheNodeWhoseACLBlocksIt(t *testing.T) {
+	for _, command := range []string{"deleteall", "deleteall -b 0", "deleteall -b 2", "rm -r"} {
+		for _, perms := range []string{"ra", "a"} {
+			o := startWithTree(t)
+			require.Zero(t, run(t, o, "setAcl /app/a world:anyone:"+perms).code)
+			got := run(t, o, command+" /app")
+			assert.Equal(t, ExitPermission, got.code, command)
+			assert.Contains(t, got.err, "Insufficient permission : /app/a\n  Use getAcl /app/a to",
+				"%s with %s", command, perms)
+		}
+	}
+}

@@ -81,6 +81,9 @@ func deleteInBatches(ctx context.Context, zk *client.Client, paths []string, siz
 		if isNoNode(err) || isLost(err) {
 			break
 		}
+		if failed, ok := errors.AsType[*client.DeleteError](err); ok {
+			return deleteError(failed.Path, failed.Err)
+		}
 		if err != nil {
 			return err
 		}
@@ -99,7 +102,7 @@ func deleteEach(ctx context.Context, zk *client.Client, paths []string) error {
 	for _, depth := range slices.Backward(slices.Sorted(maps.Keys(levels))) {
 		err := concurrently(ctx, levels[depth], func(ctx context.Context, p string) error {
 			if err := zk.Delete(ctx, p, client.AnyVersion); !isNoNode(err) {
-				return withPath(p, err)
+				return deleteError(p, err)
 			}
 			return nil
 		})
@@ -108,4 +111,13 @@ func deleteEach(ctx context.Context, zk *client.Client, paths []string) error {
 		}
 	}
 	return nil
+}
+
+// deleteError names the node that prevents a deletion. For NoAuth that is the parent, whose ACL
+// lacks the delete permission.
+func deleteError(path string, err error) error {
+	if errors.Is(err, proto.ErrNoAuth) {
+		path = parent(path)
+	}
+	return withPath(path, err)
 }

@@ -133,7 +133,8 @@ func TestOperations(t *testing.T) {
 	ids, err := c.WhoAmI(ctx)
 	require.NoError(t, err, "whoami")
 	assert.Contains(t, ids, proto.ClientInfo{AuthScheme: "digest", User: "u"}, "whoami")
-	assert.Equal(t, proto.ErrNoNode, c.DeleteAll(ctx, []string{"/a/0000000000", "/none"}),
+	assert.Equal(t, &client.DeleteError{Path: "/none", Err: proto.ErrNoNode},
+		c.DeleteAll(ctx, []string{"/a/0000000000", "/none"}),
 		"multi that fails")
 	acl := []proto.ACL{{Perms: proto.PermRead, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
 	_, err = c.SetACL(ctx, "/a", acl, client.AnyVersion)

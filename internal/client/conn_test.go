@@ -240,7 +240,7 @@ func FuzzDecodeReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte, kind uint8) {
 		switch kind % 4 {
 		case 0:
-			_ = multiError(body)
+			_, _ = multiError(body)
 		case 1:
 			d := proto.NewDecoder(body)
 			var out proto.GetChildren2Response
@@ -299,7 +299,9 @@ func TestWatchBatches(t *testing.T) {
 func TestMultiResult(t *testing.T) {
 	header, end := proto.MultiHeader{Op: proto.OpSetData}, proto.MultiHeader{Op: -1, Done: true, Err: -1}
 	stat := proto.Stat{Czxid: 256, Mzxid: 257, Pzxid: 256, Ctime: 1 << 40, Mtime: 1 << 40, Version: 1}
-	assert.NoError(t, multiError(end.Append(stat.Append(header.Append(nil)))))
+	failed, err := multiError(end.Append(stat.Append(header.Append(nil))))
+	assert.NoError(t, err)
+	assert.Equal(t, -1, failed)
 }
 
 func TestSessionEndsWithConnectionDuringClose(t *testing.T) {

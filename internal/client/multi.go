@@ -24,10 +24,16 @@ type Op struct {
 // Multi executes operations in order, in one transaction. If one fails, none takes effect, and
 // Multi returns the error of the first one that failed.
 func (c *Client) Multi(ctx context.Context, ops []Op) error {
+	_, err := c.multi(ctx, ops)
+	return err
+}
+
+// multi also returns the index of the operation that the server has refused, or -1.
+func (c *Client) multi(ctx context.Context, ops []Op) (failed int, _ error) {
 	var body []byte
 	for _, o := range ops {
 		if err := c.checkMode(ctx, o.Mode); err != nil {
-			return err
+			return -1, err
 		}
 		h := proto.MultiHeader{Op: o.Op, Err: -1}
 		switch {
@@ -56,7 +62,7 @@ func (c *Client) Multi(ctx context.Context, ops []Op) error {
 	end := proto.MultiHeader{Op: -1, Done: true, Err: -1}
 	reply, _, err := c.send(ctx, &request{op: proto.OpMulti, body: end.Append(body)})
 	if err != nil {
-		return err
+		return -1, err
 	}
 	return multiError(reply)
 }

@@ -104,30 +104,44 @@ func (c *Client) Delete(ctx context.Context, path string, version int32) error {
 		&proto.PathVersion{Path: c.serverPath(path), Version: version}, nil)
 }
 
-// DeleteAll deletes nodes in the given order, in one transaction.
+// DeleteError names the node that has made [Client.DeleteAll] fail.
+type DeleteError struct {
+	Path string
+	Err  error
+}
+
+func (e *DeleteError) Error() string { return "delete " + e.Path + ": " + e.Err.Error() }
+func (e *DeleteError) Unwrap() error { return e.Err }
+
+// DeleteAll deletes nodes in the given order, in one transaction. If the server refuses one of
+// them, the error is a [DeleteError].
 func (c *Client) DeleteAll(ctx context.Context, paths []string) error {
 	ops := make([]Op, len(paths))
 	for i, p := range paths {
 		ops[i] = Op{Op: proto.OpDelete, Path: p, Version: AnyVersion}
 	}
-	return c.Multi(ctx, ops)
+	failed, err := c.multi(ctx, ops)
+	if failed >= 0 && failed < len(paths) {
+		return &DeleteError{paths[failed], err}
+	}
+	return err
 }
 
-// multiError returns the first error among the results of a multi
-// (docs/protocol/client.md#multi).
-func multiError(reply []byte) error {
+// multiError returns the first error among the results of a multi (docs/protocol/client.md#multi),
+// and the index of its operation, or -1.
+func multiError(reply []byte) (failed int, _ error) {
 	d := proto.NewDecoder(reply)
-	for {
+	for i := 0; ; i++ {
 		var h proto.MultiHeader
 		h.Decode(&d)
 		if d.Err() != nil {
-			return fmt.Errorf("reply to multi: %w", d.Err())
+			return -1, fmt.Errorf("reply to multi: %w", d.Err())
 		}
 		if h.Done || h.Op != proto.OpError { // all results of a failed multi have OpError
-			return nil
+			return -1, nil
 		}
 		if e := proto.ErrCode(d.Int32()); e != proto.OK {
-			return e
+			return i, e
 		}
 	}
 }
