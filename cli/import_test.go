@@ -288,3 +288,13 @@ func TestImportRepeatsLargeStep(t *testing.T) {
 		t.Errorf("got exit code %d and %q, want success", got.code, got.err)
 	}
 }
+
+func TestImportDoesNotTakeLongNumbersForSequences(t *testing.T) {
+	o := startWithTree(t)
+	const text = `{root: /j, nodes: [{path: /20270108104116}, {path: /host70000000004}]}`
+	for _, root := range []string{"/j", "/j-20270108104116", "/j-0108104116"} {
+		got := run(t, o, text, "import", "-counter-steps", "9", "-", root)
+		assert.Zero(t, got.code, got.err)
+		assert.Contains(t, run(t, o, "", "create", "-s", root+"/n").err, "/n0000000005")
+	}
+}

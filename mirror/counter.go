@@ -70,7 +70,22 @@ func (m *Mirror) recordSequential(path string) {
 	if path == "/" && m.collected != nil {
 		src = "/../" // a Tree does not have the parent of its root
 	}
-	m.recordNumber(src, m.o.Destination.abs(path))
+	dst := m.o.Destination.abs(path)
+	// Without a counter, a high number is no evidence if it is part of a longer one, or in the
+	// name of the root, which the user chooses.
+	n, _ := sequenceNumber(dst)
+	isDoubtful := n >= smallNumber && (path == "/" || !isSequential(dst))
+	if !isDoubtful || m.knowsCounter(parent(src)) {
+		m.recordNumber(src, dst)
+	}
+}
+
+// knowsCounter reports whether the source has the counter of a node. The path is absolute.
+func (m *Mirror) knowsCounter(abs string) bool {
+	if tree, ok := m.src.(treeSource); ok {
+		return tree[abs] != nil && tree[abs].counter > 0
+	}
+	return !m.o.Source.Etcd
 }
 
 // recordNumber is like recordSequential for the absolute paths at both ends.

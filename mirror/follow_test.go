@@ -273,3 +273,11 @@ func TestStoppedFollowReportsMissedDeletion(t *testing.T) {
 	require.NoError(t, <-done)
 	assert.EqualValues(t, 1, m.Progress().Differences)
 }
+
+func TestKeysWithLongNumbersAdvanceNoCounter(t *testing.T) {
+	src, _ := startKeys(t, "/jobs/20270108104116")
+	_, dst := startServer(t)
+	p, warned := run(t, mirror.Options{}, "etcd://"+src+"/jobs", dst+"/j-0108104116", (*mirror.Mirror).Copy)
+	assert.Empty(t, warned)
+	assert.Zero(t, p.CountersAdvanced)
+}
