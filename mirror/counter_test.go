@@ -146,3 +146,21 @@ func TestRestoreKeepsCounters(t *testing.T) {
 	}
 	assert.Equal(t, "/old/more/0000000070", enqueue(t, c, "/old/more/"), "a counter that was ahead")
 }
+
+func TestParentsOfIncludedNodesKeepCounters(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s", "/s/ids", "/s/ids/conf", "/s/other")
+	consume(t, c, "/s/ids", 5)
+	consume(t, c, "/s/other", 5)
+	do := func(o mirror.Options, p pass) []string {
+		o.Include = []string{"conf"}
+		_, steps := run(t, o, addr+"/s", addr+"/d", p)
+		return steps
+	}
+	assert.Equal(t, []string{"counter /ids", "create /", "create /ids", "create /ids/conf"},
+		do(mirror.Options{DryRun: true}, (*mirror.Mirror).Copy))
+	do(mirror.Options{CounterSteps: -1}, (*mirror.Mirror).Copy)
+	assert.Equal(t, []string{"counter /ids"}, do(mirror.Options{}, (*mirror.Mirror).Compare))
+	assert.Empty(t, do(mirror.Options{}, (*mirror.Mirror).Copy))
+	assert.Equal(t, "/d/ids/0000000006", enqueue(t, c, "/d/ids/"))
+}

@@ -153,6 +153,8 @@ func (m *Mirror) removeData(v *visit, data bool) []change {
 func (m *Mirror) recordSourceNode(v *visit) {
 	if v.selected {
 		m.recordSequential(v.path)
+	}
+	if v.selected || len(m.o.Include) > 0 { // a parent numbers its included children too
 		m.recordDeletions(v)
 	}
 	if v.selected && isSequential(v.path) {
