@@ -298,3 +298,11 @@ func TestImportDoesNotTakeLongNumbersForSequences(t *testing.T) {
 		assert.Contains(t, run(t, o, "", "create", "-s", root+"/n").err, "/n0000000005")
 	}
 }
+
+func TestDiffWithEphemeralRoot(t *testing.T) {
+	o := startWithTree(t)
+	for paths, want := range map[string]string{"/p /e": "- /\n", "/e /p": "+ /\n", "/e /e": ""} {
+		got := run(t, o, "create /p\ncreate -e /e\ndiff "+paths+"\n")
+		assert.Equal(t, want, got.out, paths)
+	}
+}

@@ -166,6 +166,15 @@ func NewPlan(
 	if len(t) == 0 { // there is nothing to put below the root
 		p.changes = slices.DeleteFunc(p.changes, func(c change) bool { return c.kind == create })
 	}
+	if len(t) == 0 && o.Compare { // and no node implies the root
+		n, err := z.read(ctx, "/", false)
+		if err != nil {
+			return nil, err
+		}
+		if n != nil && !n.ephemeral {
+			p.changes = append(p.changes, change{kind: remove, path: "/"})
+		}
+	}
 	slices.SortStableFunc(p.changes, compareChanges)
 	for i := 1; i < len(p.changes); i++ {
 		p.changes[i-1].continued = p.changes[i-1].path == p.changes[i].path
