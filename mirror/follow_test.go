@@ -17,6 +17,7 @@ import (
 	"zebu/internal/dev/tcpproxy"
 	"zebu/internal/dev/wait"
 	"zebu/mirror"
+	"zebu/proto"
 	"zebu/zebutest"
 )
 
@@ -280,4 +281,39 @@ func TestKeysWithLongNumbersAdvanceNoCounter(t *testing.T) {
 	p, warned := run(t, mirror.Options{}, "etcd://"+src+"/jobs", dst+"/j-0108104116", (*mirror.Mirror).Copy)
 	assert.Empty(t, warned)
 	assert.Zero(t, p.CountersAdvanced)
+}
+
+func TestCopyToCloneWithoutCreatePermission(t *testing.T) {
+	a, src := startServer(t)
+	b, dst := startServer(t)
+	acl := []proto.ACL{{Perms: proto.PermRead | proto.PermWrite, ID: client.OpenACL()[0].ID}}
+	for _, c := range []*client.Client{a, b} {
+		_, err := c.SetACL(t.Context(), "/", acl, client.AnyVersion)
+		require.NoError(t, err)
+	}
+	assert.NoError(t, open(t, mirror.Options{}, src, dst).Copy(t.Context()))
+	alias := strings.Replace(src, "127.0.0.1", "localhost", 1)
+	assert.ErrorContains(t, open(t, mirror.Options{}, src, alias).Copy(t.Context()), "overlap in")
+}
+
+func TestSourceThatOvertakesItsCloneIsNoOverlap(t *testing.T) {
+	a, src := startServer(t)
+	b, dst := startServer(t)
+	write := func(c *client.Client, n int) {
+		for range n {
+			_, err := c.Set(t.Context(), "/zookeeper", nil, client.AnyVersion)
+			assert.NoError(t, err)
+		}
+	}
+	write(b, 5)
+	var connections atomic.Int32
+	proxy := tcpproxy.Start(t, func(ctx context.Context, c net.Conn) {
+		if connections.Add(1) == 2 { // the session of the probe
+			write(a, 10)
+		}
+		_ = tcpproxy.Forward(ctx, c, dst)
+		c.Close()
+	})
+	assert.NoError(t, open(t, mirror.Options{}, src, proxy.Addr()).Compare(t.Context()))
+	assert.Greater(t, connections.Load(), int32(1))
 }

@@ -23,6 +23,10 @@ import (
 // probeTTL is the lifetime of the lease that identifies an etcd cluster, in seconds.
 const probeTTL = 60
 
+// probeSessions is the number of sessions that identify an ensemble. One is not enough, because the
+// zxid of a busy source can pass that of its clone by chance.
+const probeSessions = 8
+
 // nests reports whether the root of the source l contains that of the destination, or the reverse.
 func (l Location) nests(dst Location) bool {
 	a, b := strings.TrimSuffix(l.Root, "/")+"/", strings.TrimSuffix(dst.Root, "/")+"/"
@@ -110,10 +114,17 @@ func (z *zkStore) sameEnsemble(ctx context.Context, dst *zkStore, readOnly bool)
 	if known && before == after && other != before {
 		return false, nil
 	}
-	if readOnly {
-		return z.seesSessionOf(ctx, dst)
+	if !readOnly {
+		if same, err := z.seesNodeOf(ctx, dst); !isNodeError(err) {
+			return same, err
+		}
 	}
-	return z.seesNodeOf(ctx, dst)
+	for range probeSessions {
+		if same, err := z.seesSessionOf(ctx, dst); err != nil || !same {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // syncedStat returns the metadata of a node after a sync.
