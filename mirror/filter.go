@@ -11,6 +11,7 @@ import (
 //   - * and ? match characters within one name, and [a-z] one character of a class.
 //   - ** matches any number of names.
 //   - A pattern without a leading slash may match at any depth.
+//   - A pattern that ends in // matches a key that ends in a slash, whose last name is empty.
 type filter struct {
 	include, exclude []pattern
 }
@@ -35,6 +36,18 @@ func newFilter(include, exclude []string) (*filter, error) {
 	return &f, nil
 }
 
+// checkKeyExclusions refuses a pattern that looks like a folder key, but covers the whole folder.
+func checkKeyExclusions(patterns []string) error {
+	for _, s := range patterns {
+		folder, ok := strings.CutSuffix(s, "/")
+		if ok && folder != "" && !strings.HasSuffix(s, "//") {
+			return fmt.Errorf("pattern %q is ambiguous for keys: write %q for the key that ends in "+
+				"a slash, or %q for the whole folder", s, s+"/", folder)
+		}
+	}
+	return nil
+}
+
 func parsePattern(s string) (pattern, error) {
 	text := strings.TrimSuffix(s, "/")
 	if text == "" {
@@ -44,8 +57,8 @@ func parsePattern(s string) (pattern, error) {
 		text = "/**/" + text
 	}
 	p := pattern(strings.Split(text[1:], "/"))
-	for _, name := range p {
-		if name == "" {
+	for i, name := range p {
+		if name == "" && i < len(p)-1 {
 			return nil, fmt.Errorf("pattern %q has an empty name", s)
 		}
 		if _, err := path.Match(name, ""); err != nil {

@@ -317,3 +317,19 @@ func TestSourceThatOvertakesItsCloneIsNoOverlap(t *testing.T) {
 	assert.NoError(t, open(t, mirror.Options{}, src, proxy.Addr()).Compare(t.Context()))
 	assert.Greater(t, connections.Load(), int32(1))
 }
+
+func TestExcludeFolderKeys(t *testing.T) {
+	src, _ := startKeys(t, "/g/ /g/r/ /g/r/1 /g/u/")
+	c, dst := startServer(t)
+	o := mirror.Options{Exclude: []string{"/r//"}}
+	p, _ := run(t, o, "etcd://"+src+"/g", dst+"/d", (*mirror.Mirror).Copy)
+	assert.EqualValues(t, 2, p.Unmappable)
+	o.Exclude = []string{"**//"}
+	for _, do := range []pass{(*mirror.Mirror).Copy, (*mirror.Mirror).Compare} {
+		_, reported := run(t, o, "etcd://"+src+"/g", dst+"/d", do)
+		assert.Empty(t, reported)
+	}
+	assert.Equal(t, []string{"/d/r=", "/d/r/1=", "/d/u="}, tree(t, c, "/d"))
+	_, err := mirror.Open(t.Context(), mirror.Options{Source: mirror.Location{Etcd: true}, Exclude: []string{"*/"}})
+	assert.ErrorContains(t, err, `"*//"`)
+}

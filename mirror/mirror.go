@@ -170,7 +170,10 @@ func openMirror(ctx context.Context, o Options, saved *Saved) (*Mirror, error) {
 		m.o.ACL = ACLSkip
 	}
 	var err error
-	if m.filter, err = newFilter(o.Include, o.Exclude); err != nil {
+	if m.filter, err = newFilter(o.Include, o.Exclude); err == nil && o.Source.Etcd {
+		err = checkKeyExclusions(o.Exclude)
+	}
+	if err != nil {
 		return nil, &OptionError{err}
 	}
 	if saved != nil {
