@@ -113,7 +113,7 @@ func TestCopy(t *testing.T) {
 		{"delete spares ephemerals", mirror.Options{Delete: true}, []string{"/a=1"}, []string{"/x=9", "/x/y=", "/x/e=5 ephemeral"},
 			[]string{"/a=1", "/x=9", "/x/e=5 ephemeral"}, "", "extra /x"},
 		{"delete spares what is excluded", mirror.Options{Delete: true, Exclude: []string{"keep"}}, []string{"/a=1", "/keep=s"}, []string{"/x=9", "/x/keep=", "/keep=d", "/y="},
-			[]string{"/a=1", "/keep=d", "/x=9", "/x/keep="}, "", "extra /x"},
+			[]string{"/a=1", "/keep=d", "/x=9", "/x/keep="}, "", ""},
 		{"ephemerals are skipped", mirror.Options{}, []string{"/a=1", "/a/e=2 ephemeral"}, nil, []string{"/a=1"}, "", ""},
 		{"ephemerals are copied", mirror.Options{Ephemerals: true}, []string{"/a=1", "/a/e=2 ephemeral"}, nil, []string{"/a=1", "/a/e=2"}, "", ""},
 		{"an ephemeral node in the way", mirror.Options{}, []string{"/a=1", "/b=2"}, []string{"/a=1 ephemeral"}, []string{"/a=1 ephemeral", "/b=2"},
@@ -264,6 +264,7 @@ func TestFollowDeletes(t *testing.T) {
 			}
 			cancel()
 			assert.NoError(t, <-done)
+			assert.Equal(t, !all, m.Progress().Differences > 0, "/d/c is a difference")
 			if p := m.Progress(); !p.Following || p.Failed > 0 || (!all && p.Kept != 1) {
 				t.Errorf("got %+v, "+
 					"want it following without failures, and 1 kept unless all are deleted", p)

@@ -62,6 +62,11 @@ func (m *Mirror) finish(ctx context.Context, src store) error {
 		return err
 	}
 	m.queue.markCopied()
+	for path := range m.kept { // the source has had them, so they are differences
+		if _, again := m.known[path]; !again {
+			m.known[path] = true
+		}
+	}
 	m.verify = true
 	if err := m.compareAll(ctx); err != nil {
 		return err

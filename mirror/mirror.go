@@ -91,9 +91,11 @@ type Mirror struct {
 	known map[string]bool
 	seen  map[string]struct{} // the paths of known that the current pass has found
 
-	// mu guards retry and calls of Options.Warn. A pass writes one batch while it reads the next.
+	// mu guards retry, kept and calls of Options.Warn. A pass writes one batch while it reads the
+	// next.
 	mu    sync.Mutex
 	retry map[string]struct{} // set by Follow: paths to retry later
+	kept  map[string]struct{} // paths that were not deleted, because they have children
 	count counters
 }
 
@@ -154,6 +156,7 @@ func newMirror(o Options) *Mirror {
 		queue:        newChangeQueue(),
 		present:      map[string]struct{}{},
 		sequential:   map[parents][]int32{},
+		kept:         map[string]struct{}{},
 		planned:      map[string]int32{},
 		emptyIsNull:  o.Source.Etcd || o.Destination.Etcd,
 	}
@@ -621,6 +624,9 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 		case err == nil:
 			m.countChange(ch)
 		case errors.Is(err, errNotEmpty):
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.kept[ch.path] = struct{}{}
 			m.count.kept.Add(1)
 		default:
 			m.fail(ch.path, fmt.Errorf("destination: %w", err))

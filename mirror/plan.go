@@ -231,21 +231,27 @@ func (m *Mirror) extraChildren(v *visit) (paths []string) {
 
 // planExtraSubtrees counts subtrees that only the destination has. For a comparison or with
 // Options.Delete it also returns the removals, children first. It skips nodes that the filter does
-// not select. It also skips ephemeral nodes, which end with their sessions; only in etcd,
-// Options.Ephemerals includes keys with a lease.
+// not select, and the znodes above excluded ones. It also skips ephemeral nodes, which end with
+// their sessions; only in etcd, Options.Ephemerals includes keys with a lease.
 func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]change, error) {
 	m.count.extra.Add(int64(len(paths)))
 	if !m.o.Delete && !m.verify {
 		return nil, nil
 	}
 	var found []change
+	spared := map[string]bool{}
 	includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
 	err := m.walk(ctx, m.dst, paths, false, func(v *visit) (bool, error) {
 		selected, descend := m.filter.selects(v.path)
+		if !selected && !descend && !m.o.Destination.Etcd {
+			for path := v.path; path != "/"; path = parent(path) {
+				spared[path] = true
+			}
+		}
 		// The last comparison of Follow reports only nodes that the source has had.
 		_, copied := m.known[v.path]
 		if !copied && !m.wantsExtras() {
-			return m.o.Destination.Etcd, nil
+			return m.o.Destination.Etcd || (descend && !selected), nil
 		}
 		if v.err != nil {
 			m.fail(v.path, v.err)
@@ -256,6 +262,7 @@ func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]chang
 		}
 		return selected || descend, nil
 	})
+	found = slices.DeleteFunc(found, func(c change) bool { return spared[c.path] })
 	// Reverse order puts children first: a child's path begins with its parent's.
 	slices.SortFunc(found, func(a, b change) int { return cmp.Compare(b.path, a.path) })
 	return found, err

@@ -320,3 +320,15 @@ func TestMovedKeysAreWhole(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyFailsIfExtraNodeStays(t *testing.T) {
+	s := startSite(t)
+	values := strings.NewReplacer("$A", s.addr)
+	require.Empty(t, runRoute(t, "cli -server $A create /s; cli -server $A create /d; "+
+		"cli -server $A create /d/x", values))
+	lock := client.Create{Path: "/d/x/lock", ACL: client.OpenACL(), Mode: proto.Ephemeral}
+	_, _, err := s.zk.Create(t.Context(), lock)
+	require.NoError(t, err)
+	assert.Contains(t, runRoute(t, "copy $A/s $A/d --delete", values), "code 1: incomplete")
+	assert.Empty(t, runRoute(t, "copy $A/s $A/d --delete --exclude lock", values))
+}

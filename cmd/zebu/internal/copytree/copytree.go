@@ -163,13 +163,15 @@ func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error
 	if done.Following { // a signal is the normal way to stop, and does not explain an error
 		ctx = context.WithoutCancel(ctx)
 	}
+	// The last comparison of --follow shows whether a node that was kept is still there.
+	fellShort := done.CountersBehind > 0 || (done.Kept > 0 && !j.Follow)
 	code := 0
 	switch {
 	case err != nil && ctx.Err() != nil:
 		s.Result, code = "interrupted", ExitInterrupted
 	case err != nil:
 		s.Result, s.Error = "failed", err.Error()
-	case done.Failed > 0, done.Differences == 0 && done.CountersBehind > 0:
+	case done.Failed > 0, done.Differences == 0 && fellShort:
 		s.Result, code = "incomplete", exit.Unexpected
 	case done.Differences > 0:
 		s.Result, code = "different", exit.Unexpected
