@@ -306,3 +306,22 @@ func TestDiffWithEphemeralRoot(t *testing.T) {
 		assert.Equal(t, want, got.out, paths)
 	}
 }
+
+func TestImportLeavesRecreatedNode(t *testing.T) {
+	for name, last := range map[string]string{"set": `,{"path":"/z","data":"mine"}`, "delete": ""} {
+		o := startWithTree(t)
+		run(t, o, "create /in\ncreate /in/z old\n")
+		through := o
+		var once sync.Once
+		through.Server = startProxy(t, o.Server, func(op proto.OpCode, _ int) error {
+			if op == proto.OpMulti {
+				once.Do(func() { run(t, o, "delete /in/z\ncreate /in/z theirs\n") })
+			}
+			return nil
+		})
+		text := strings.TrimSuffix(exportOf(500, 1), "]}") + last + "]}"
+		got := run(t, through, text, "import", "-d", "-")
+		assert.Equal(t, ExitConflict, got.code, "%s: %s", name, got.err)
+		assert.Equal(t, "theirs\n", run(t, o, "", "get", "/in/z").out, name)
+	}
+}

@@ -118,7 +118,7 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		return nil
 	}
 	if dataDiffers {
-		ch := change{kind: setData, path: v.path, data: s.data, version: d.version}
+		ch := change{kind: setData, path: v.path, data: s.data, version: d.version, czxid: d.czxid}
 		changes = append(changes, ch)
 	}
 	switch {
@@ -128,7 +128,7 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 			m.count.differing.Add(1)
 		}
 	default:
-		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion}
+		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion, czxid: d.czxid}
 		changes = append(changes, ch)
 	}
 	return changes
@@ -258,7 +258,7 @@ func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]chang
 			return false, nil
 		}
 		if d := v.dst; selected && d != nil && !d.noKey && (!d.ephemeral || includeLeased) {
-			found = append(found, change{kind: remove, path: v.path, version: d.version})
+			found = append(found, change{kind: remove, path: v.path, version: d.version, czxid: d.czxid})
 		}
 		return selected || descend, nil
 	})

@@ -164,6 +164,7 @@ type node struct {
 	implied, defaultACL bool
 
 	version, aclVersion int32            // only ZooKeeper has them
+	czxid               proto.Zxid       // likewise
 	counter             int32            // see source.counter
 	revision            int64            // only etcd has it
 	mode                proto.CreateMode // only a saved state shows containers and TTL nodes
@@ -190,7 +191,9 @@ type change struct {
 	mode    proto.CreateMode
 	ttl     int64
 	// version is that of the data or the ACL when the node was compared, and revision that of the
-	// key, or 0 if it did not exist. Only a guarded store checks them.
+	// key, or 0 if it did not exist. czxid, unless it is 0, tells the node from a later one with
+	// the same name. Only a guarded store checks them.
+	czxid     proto.Zxid
 	version   int32
 	revision  int64
 	continued bool // the next change of a [Plan] is for the same node

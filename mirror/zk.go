@@ -287,7 +287,7 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		if err == nil && z.queue.Load() != nil {
 			z.landmarks.record(int64(lastChange(&stat)), &nodeMark{path: abs, stat: stat})
 		}
-		n.data, n.ephemeral = data, stat.EphemeralOwner != 0
+		n.data, n.ephemeral, n.czxid = data, stat.EphemeralOwner != 0, stat.Czxid
 		n.version, n.aclVersion, n.counter = stat.Version, stat.Aversion, counterOf(&stat)
 		if err == nil && stat.NumChildren > 0 {
 			n.children, _, err = c.Children(ctx, abs, false)
@@ -348,33 +348,15 @@ func (z *zkStore) createParent(ctx context.Context, n client.Create) error {
 }
 
 func (z *zkStore) write(ctx context.Context, changes []change, done outcome) error {
+	skipped := map[string]bool{}
 	for len(changes) > 0 {
-		var ops []client.Op
-		size, n := 0, 0
-		for ; n < min(len(changes), batchOps); n++ {
-			ch := &changes[n]
-			if n > 0 && size+len(z.root)+ch.size() > z.batch {
-				break
-			}
-			size += len(z.root) + ch.size()
-			if ch.kind != setACL {
-				ops = append(ops, z.op(ch))
-			}
+		n := z.batchLength(changes)
+		batch, err := z.admit(ctx, changes[:n], skipped, done)
+		if err == nil {
+			err = z.writeBatch(ctx, batch, done)
 		}
-		var err error
-		if len(ops) > 0 {
-			err = z.send(ctx, len(ops), func(c *client.Client) error { return c.Multi(ctx, ops) })
-		}
-		refused := isNodeError(err)
-		switch {
-		// The server's jute.maxbuffer may be small, so try again with smaller transactions.
-		case refused && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1:
-			z.batch = size / 2
+		if errors.Is(err, errSplit) {
 			continue
-		case refused:
-			err = z.applyOneByOne(ctx, changes[:n], done)
-		case err == nil:
-			err = z.finishBatch(ctx, changes[:n], done)
 		}
 		if err != nil {
 			return err
@@ -382,6 +364,93 @@ func (z *zkStore) write(ctx context.Context, changes []change, done outcome) err
 		changes = changes[n:]
 	}
 	return nil
+}
+
+// batchLength returns how many changes fit into the next transaction.
+func (z *zkStore) batchLength(changes []change) (n int) {
+	for size := 0; n < min(len(changes), batchOps); n++ {
+		size += len(z.root) + changes[n].size()
+		if n > 0 && size > z.batch {
+			break
+		}
+	}
+	return n
+}
+
+// admit returns the changes of a batch that may be written now. It reports the others, and adds
+// their paths to skipped, so that no later change of these nodes is written either.
+func (z *zkStore) admit(
+	ctx context.Context, batch []change, skipped map[string]bool, done outcome,
+) (admitted []change, err error) {
+	errs := make([]error, len(batch))
+	var requests sync.WaitGroup
+	for i := range batch {
+		switch ch := &batch[i]; {
+		case skipped[ch.path]:
+		case z.guarded && ch.czxid != 0:
+			requests.Go(func() { errs[i] = z.checkIdentity(ctx, ch) })
+		}
+	}
+	requests.Wait()
+	for i := range batch {
+		switch ch := &batch[i]; {
+		case skipped[ch.path]:
+		case errs[i] == nil:
+			admitted = append(admitted, *ch)
+		default:
+			skipped[ch.path] = true
+			if err := done.report(ch, errs[i]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return admitted, nil
+}
+
+// checkIdentity returns [ErrChanged] if z is guarded, and a client has deleted a node and created
+// it again. The version does not show that, and a transaction cannot check the czxid.
+func (z *zkStore) checkIdentity(ctx context.Context, ch *change) error {
+	if !z.guarded {
+		return nil
+	}
+	return z.do(ctx, func(c *client.Client) error {
+		stat, err := c.Exists(ctx, join(z.root, ch.path), false)
+		if err == nil && stat.Czxid != ch.czxid {
+			return &nodeError{ErrChanged}
+		}
+		if errors.Is(err, proto.ErrNoNode) {
+			return nil
+		}
+		return err
+	})
+}
+
+// errSplit reports that a batch must be written again in smaller transactions.
+var errSplit = errors.New("the transaction may be larger than jute.maxbuffer")
+
+// writeBatch makes changes in one transaction, or one by one if the server refuses that.
+func (z *zkStore) writeBatch(ctx context.Context, batch []change, done outcome) (err error) {
+	var ops []client.Op
+	size := 0
+	for i := range batch {
+		size += len(z.root) + batch[i].size()
+		if batch[i].kind != setACL {
+			ops = append(ops, z.op(&batch[i]))
+		}
+	}
+	if len(ops) > 0 {
+		err = z.send(ctx, len(ops), func(c *client.Client) error { return c.Multi(ctx, ops) })
+	}
+	switch refused := isNodeError(err); {
+	case refused && errors.Is(err, proto.ErrConnectionLoss) && len(ops) > 1:
+		z.batch = size / 2
+		return errSplit
+	case refused:
+		return z.applyOneByOne(ctx, batch, done)
+	case err == nil:
+		return z.finishBatch(ctx, batch, done)
+	}
+	return err
 }
 
 // send is like do, for a request with n changes.
