@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -324,4 +326,22 @@ func TestImportLeavesRecreatedNode(t *testing.T) {
 		assert.Equal(t, ExitConflict, got.code, "%s: %s", name, got.err)
 		assert.Equal(t, "theirs\n", run(t, o, "", "get", "/in/z").out, name)
 	}
+}
+
+func TestImportProtectsNodeBeforeItWritesSecret(t *testing.T) {
+	o := startWithTree(t)
+	through := o
+	through.Server = startProxy(t, o.Server, func(proto.OpCode, int) error {
+		assert.NotContains(t, run(t, o, "", "get", "/app/a").out, "secret")
+		return nil
+	})
+	file := filepath.Join(t.TempDir(), "app.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(`{root: /app, nodes: [{path: /a, data: secret,
+		acl: [{scheme: ip, id: 192.0.2.1, perms: r}]}]}`), 0o600))
+	got := run(t, through, "", "import", file)
+	assert.Equal(t, ExitPermission, got.code)
+	assert.Contains(t, got.err, "addauth")
+	got = run(t, through, "addauth digest joe:pw\nimport '"+file+"'\n")
+	assert.Zero(t, got.code, got.err)
+	assert.Equal(t, "~ /app/a\n", got.out)
 }

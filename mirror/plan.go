@@ -129,6 +129,12 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		}
 	default:
 		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion, czxid: d.czxid}
+		if dataDiffers && hasOtherReaders(d.acl, acl) {
+			changes[0].protection = new(ch)
+			// Only the protection checks the czxid, because the session may not read it afterwards.
+			changes[0].czxid, ch.czxid = 0, 0
+			ch.version++
+		}
 		changes = append(changes, ch)
 	}
 	return changes

@@ -193,10 +193,11 @@ type change struct {
 	// version is that of the data or the ACL when the node was compared, and revision that of the
 	// key, or 0 if it did not exist. czxid, unless it is 0, tells the node from a later one with
 	// the same name. Only a guarded store checks them.
-	czxid     proto.Zxid
-	version   int32
-	revision  int64
-	continued bool // the next change of a [Plan] is for the same node
+	czxid      proto.Zxid
+	version    int32
+	revision   int64
+	protection *change // a setACL that must succeed before this setData
+	continued  bool    // the next change of a [Plan] is for the same node
 }
 
 // compareChanges orders writes before removals. Parents are written first, and removed last.

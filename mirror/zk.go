@@ -377,8 +377,8 @@ func (z *zkStore) batchLength(changes []change) (n int) {
 	return n
 }
 
-// admit returns the changes of a batch that may be written now. It reports the others, and adds
-// their paths to skipped, so that no later change of these nodes is written either.
+// admit checks and protects the nodes of a batch, and returns the changes that may be written. It
+// reports the others, and adds their paths to skipped, which omits later changes of these nodes.
 func (z *zkStore) admit(
 	ctx context.Context, batch []change, skipped map[string]bool, done outcome,
 ) (admitted []change, err error) {
@@ -387,6 +387,8 @@ func (z *zkStore) admit(
 	for i := range batch {
 		switch ch := &batch[i]; {
 		case skipped[ch.path]:
+		case ch.protection != nil:
+			requests.Go(func() { errs[i] = z.protect(ctx, ch) })
 		case z.guarded && ch.czxid != 0:
 			requests.Go(func() { errs[i] = z.checkIdentity(ctx, ch) })
 		}
@@ -516,9 +518,7 @@ func (z *zkStore) applyChange(ctx context.Context, c *client.Client, ch *change)
 		if z.guarded || !errors.Is(err, proto.ErrNodeExists) {
 			break
 		}
-		if _, err = c.Set(ctx, abs, ch.data, client.AnyVersion); err == nil && !ch.keepACL {
-			_, err = c.SetACL(ctx, abs, ch.acl, client.AnyVersion)
-		}
+		err = overwrite(ctx, c, abs, ch)
 	case setData:
 		_, err = c.Set(ctx, abs, ch.data, z.expectedVersion(ch))
 	case setACL:

@@ -115,6 +115,8 @@ func copyHint(err error) string {
 	switch {
 	case errors.Is(err, mirror.ErrCounterLimit):
 		return " (see --counter-steps)"
+	case errors.Is(err, mirror.ErrAnonymous):
+		return " (see --dst-auth)"
 	case errors.Is(err, proto.ErrNoAuth):
 		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --src-auth or " +
 			"--dst-auth)"
@@ -130,7 +132,7 @@ func copyHint(err error) string {
 // restoreHint returns a hint for a node that could not be restored.
 func restoreHint(err error) string {
 	switch {
-	case errors.Is(err, proto.ErrNoAuth):
+	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, mirror.ErrAnonymous):
 		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --auth)"
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --etcd-user)"
