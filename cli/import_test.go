@@ -358,3 +358,12 @@ func TestImportProtectsNodeBeforeItWritesSecret(t *testing.T) {
 	assert.Zero(t, got.code, got.err)
 	assert.Equal(t, "~ /app/a\n", got.out)
 }
+
+func TestImportKeepsDigestThatIsNoHash(t *testing.T) {
+	const text = `{root: /p, nodes: [{path: /, acl: [{scheme: digest, id: "joe:plain", perms: r},
+		{scheme: world, id: anyone, perms: ra}]}]}`
+	o := startWithTree(t)
+	got := run(t, o, text, "import", "-")
+	assert.Zero(t, got.code, got.err)
+	assert.Contains(t, run(t, o, "", "export", "/p").out, "joe:plain")
+}
