@@ -1,6 +1,10 @@
 package conf
 
-import "strings"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // Value is an entry of the effective configuration.
 type Value struct {
@@ -31,6 +35,35 @@ func (c *Config) Values() []Value {
 	for _, name := range sortedKeys(c.props) {
 		if !done[name] && (hasZebuPrefix(name) || strings.HasPrefix(name, "zookeeper.")) {
 			add(name, c.props[name].Value, c.props[name].Source)
+		}
+	}
+	return out
+}
+
+// decimalProperties are the properties that ZooKeeper reads with Integer.parseInt, as it does all
+// numbers that only zoo.cfg can set.
+var decimalProperties = []string{"cnxTimeout", "admin.rateLimiterIntervalInMS"}
+
+// ExtendedValues returns the effective values of the settings whose text ZooKeeper 3.9 cannot
+// parse: hexadecimal numbers, numbers with a unit, and values with invisible characters.
+func (c *Config) ExtendedValues() (out []Value) {
+	isDecimal := func(text string) bool {
+		_, err := strconv.ParseInt(text, 10, 64)
+		return err == nil
+	}
+	for i := range supported {
+		d := &supported[i]
+		set, isSet := c.settings[d.name]
+		isStrict := d.scope == inFile || slices.Contains(decimalProperties, d.name)
+		v := d.value(c)
+		if !isSet || !isStrict || isFreeText(v) {
+			continue
+		}
+		_, isInterval := v.(intervalValue)
+		isNumber := isInterval || isDecimal(v.String())
+		_, invisible := visibleText(set.Value)
+		if invisible != "" || (isNumber && !isDecimal(set.Value)) {
+			out = append(out, Value{d.name, v.String(), set.Source})
 		}
 	}
 	return out

@@ -177,6 +177,9 @@ func (p *plan) rollbackNotes() (notes []string) {
 			notes = append(notes, providerKey+needsProvider+
 				". Remove it, unless this ZooKeeper has run with it")
 		}
+		if hasNetty(c) || c.QuorumTLS() {
+			notes = append(notes, needsCodec)
+		}
 		snapshots, logs := dataFiles(c.DataDir, "snapshot."), dataFiles(c.DataLogDir, "log.")
 		if dump.HasSecretPasswords(snapshots, logs) {
 			notes = append(notes, passwordsNote)

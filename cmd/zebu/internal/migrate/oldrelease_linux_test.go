@@ -110,6 +110,16 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		{"3.8.0", "/zoo.cfg", provider, "builds lack: remove it"},
 		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\n", "needs serverCnxnFactory="},
 		{"3.8.0", "/zoo.cfg", "ssl.trustStore.location=/\n", "ssl.trustStore.location is a directory"},
+		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\n", "netty-codec.jar"},
+		{"3.8.0", "/zoo.cfg", "ssl.trustStore.location=/ca.crt\n", "set ssl.trustStore.type"},
+		{"3.8.0", "/zoo.cfg", "ssl.quorum.keyStore.location=/a.pfx\n", "quorum.keyStore.type"},
+		{"3.8.0", "/zoo.cfg", "ssl.keyStore.location=/a.pem\nssl.keyStore.keyLocation=/tls.key\n",
+			"ssl.keyStore.keyLocation is"},
+		{"3.9.5", "/zoo.cfg", "autopurge.purgeInterval=30m\n", "whole number of hours"},
+		{"3.8.0", "/zoo.cfg", "autopurge.purgeInterval=1d\n", "whole number of hours"},
+		{"3.8.0", "/zoo.cfg", "maxClientCnxns=0x10\n", "write maxClientCnxns=16"},
+		{"3.8.0", "/zoo.cfg", "cnxTimeout=0x100\n", "write cnxTimeout=256"},
+		{"3.8.0", "/zoo.cfg", "reconfigEnabled=false\u00a0\n", "write reconfigEnabled=false"},
 	} {
 		m := newSimulated(t)
 		m.version = tt.version
@@ -126,7 +136,12 @@ func TestUndoAcceptsSettingsThatZooKeeperCanStartWith(t *testing.T) {
 	for _, tt := range []struct{ version, before, after, want string }{
 		{"3.8.0", provider, "", "unless this ZooKeeper has run with it"},
 		{"3.5.9", "", provider, ""},
-		{"3.8.0", "", "secureClientPort=2281\nserverCnxnFactory=" + nettyFactory + "\n", ""},
+		{"3.8.0", "", "secureClientPort=2281\nserverCnxnFactory=" + nettyFactory + "\n",
+			"netty-codec.jar"},
+		{"3.8.0", "", "ssl.trustStore.location=/ca.crt\nssl.trustStore.type=PEM\n", ""},
+		{"3.8.0", "", "ssl.keyStore.location=/a.p12\nssl.trustStore.location=/ca.pem\n", ""},
+		{"3.8.0", "", "autopurge.purgeInterval=24\nsnapCount=0x1000\n", ""},
+		{"3.10.0", "", "autopurge.purgeInterval=30m\n", ""},
 	} {
 		m := newSimulated(t)
 		m.version = tt.version
