@@ -34,6 +34,7 @@ var aclCommands = []command{
 			{"v", "version", "only if the ACL has this version"},
 			{"R", "", "apply it to the whole subtree"},
 			{"add", aclValue, "grant these permissions, and keep the other entries"},
+			{"like", "scheme:id", "let --add grant only what this identity has on each node"},
 			{"remove", aclValue, "revoke these permissions, and keep the other entries"},
 		},
 	},

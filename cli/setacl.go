@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -13,7 +14,7 @@ import (
 
 func setACL(ctx context.Context, c *call) error {
 	isEdit := c.has("add") || c.has("remove")
-	if isEdit == (len(c.args) > 1) {
+	if isEdit == (len(c.args) > 1) || (c.has("like") && !c.has("add")) {
 		return c.cmd.usageError()
 	}
 	version, err := c.version()
@@ -56,7 +57,7 @@ func (c *call) replaceACLs(ctx context.Context, acl []proto.ACL, version int32) 
 		return checkACLVersion(n, version)
 	})
 	if err != nil {
-		return err
+		return beforeFirstChange(err)
 	}
 	changed, err := c.writeACLs(ctx, changes)
 	if err != nil && changed > 0 {
@@ -73,10 +74,10 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 		return err
 	}
 	var changes []*aclChange
-	total, unknown := 0, slices.Clone(edit.remove)
+	total, unknown := 0, slices.Concat(edit.remove, edit.like)
 	plan := func(n *node) error {
 		total++
-		unknown = slices.DeleteFunc(unknown, func(a proto.ACL) bool { return indexOf(n.acl, a) >= 0 })
+		unknown = slices.DeleteFunc(unknown, func(a proto.ACL) bool { return matches(n.acl, a) })
 		switch acl := edit.apply(n.acl); {
 		case client.IsMasked(acl):
 			return &hintedError{withPath(n.path, proto.ErrNoAuth), maskedHint}
@@ -88,11 +89,10 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 		return checkACLVersion(n, version)
 	}
 	if err := c.eachACL(ctx, plan); err != nil {
-		return err
+		return beforeFirstChange(err)
 	}
-	// A password in place of its hash matches nothing, so it would stay valid.
-	if err := c.checkDigests(unknown); err != nil {
-		return err
+	if len(unknown) > 0 {
+		return beforeFirstChange(c.unknownEntries(unknown))
 	}
 	changed, err := c.writeACLs(ctx, changes)
 	c.printInfo("Changed %d of %d ACLs", changed, total)
@@ -100,6 +100,21 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 		return c.emit(map[string]any{"path": c.args[0], "changed": changed, "nodes": total}, "")
 	}
 	return err
+}
+
+// beforeFirstChange tells the user that a failure has left all ACLs as they were.
+func beforeFirstChange(err error) error {
+	return fmt.Errorf("%w\nNothing was changed", err)
+}
+
+// unknownEntries returns the error for entries of --remove and --like that match no node. It does
+// not repeat a password that stands in place of its hash.
+func (c *call) unknownEntries(acl []proto.ACL) error {
+	if err := c.checkDigests(acl); err != nil {
+		return err
+	}
+	return &hintedError{errors.New("No ACL has any of these permissions: " + aclText(acl)),
+		"Use getAcl -R " + c.args[0] + " to see the entries."}
 }
 
 func checkACLVersion(n *node, version int32) error {
@@ -110,7 +125,7 @@ func checkACLVersion(n *node, version int32) error {
 }
 
 const maskedHint = "Its ACL has an x in place of a password hash, which servers show only with " +
-	"admin permission. Nothing was changed."
+	"admin permission."
 
 // eachACL visits the node of the first argument, or with -R its subtree.
 func (c *call) eachACL(ctx context.Context, visit func(*node) error) (err error) {
@@ -147,7 +162,11 @@ func (c *call) writeACLs(ctx context.Context, changes []*aclChange) (int64, erro
 }
 
 // aclEdit has the permissions to grant and to revoke.
-type aclEdit struct{ add, remove []proto.ACL }
+type aclEdit struct {
+	add, remove []proto.ACL
+	// like is empty, or has the identity whose permissions on each node limit those of add.
+	like []proto.ACL
+}
 
 func (c *call) aclEdit() (e aclEdit, err error) {
 	if c.has("add") {
@@ -155,6 +174,15 @@ func (c *call) aclEdit() (e aclEdit, err error) {
 	}
 	if c.has("remove") && err == nil {
 		e.remove, err = parseACL(c.flags["remove"])
+	}
+	if c.has("like") && err == nil {
+		e.like, err = parseACL(c.flags["like"] + ":cdrwa")
+		if err != nil || len(e.like) > 1 {
+			err = &usageError{"--like needs one identity of the form scheme:id"}
+		}
+	}
+	if slices.ContainsFunc(e.add, func(a proto.ACL) bool { return a.Perms == 0 }) {
+		err = &usageError{"an entry of --add needs permissions: letters of cdrwa"}
 	}
 	if slices.ContainsFunc(e.remove, func(a proto.ACL) bool { return a.ID.Scheme == "auth" }) {
 		err = &usageError{"no stored ACL has the scheme auth: remove an entry that getAcl prints"}
@@ -165,23 +193,37 @@ func (c *call) aclEdit() (e aclEdit, err error) {
 // apply revokes permissions, and then grants them. An entry that loses its last one is dropped.
 func (e aclEdit) apply(old []proto.ACL) (acl []proto.ACL) {
 	for _, a := range old {
-		for _, r := range e.remove {
-			if r.ID == a.ID {
-				a.Perms &^= r.Perms
-			}
-		}
-		if a.Perms != 0 || indexOf(e.remove, a) < 0 {
+		a.Perms &^= permsOf(e.remove, a.ID)
+		if a.Perms&proto.PermAll != 0 || indexOf(e.remove, a) < 0 {
 			acl = append(acl, a)
 		}
 	}
 	for _, a := range e.add {
+		for _, model := range e.like {
+			a.Perms &= permsOf(old, model.ID)
+		}
 		if i := indexOf(acl, a); i >= 0 {
 			acl[i].Perms |= a.Perms
-		} else {
+		} else if a.Perms != 0 {
 			acl = append(acl, a)
 		}
 	}
 	return acl
+}
+
+// permsOf returns the permissions of all entries with an identity.
+func permsOf(acl []proto.ACL, id proto.ID) (perms int32) {
+	for _, a := range acl {
+		if a.ID == id {
+			perms |= a.Perms
+		}
+	}
+	return perms
+}
+
+// matches reports whether removing a would change acl.
+func matches(acl []proto.ACL, a proto.ACL) bool {
+	return !slices.Equal(acl, aclEdit{remove: []proto.ACL{a}}.apply(acl))
 }
 
 // indexOf returns the index of the first entry with the identity of a, or -1.

@@ -31,13 +31,60 @@ func TestRotatePassword(t *testing.T) {
 	require.Equal(t, outcome{err: "Changed 1 of 1 ACLs\nChanged 5 of 5 ACLs\n"}, got)
 	assert.Equal(t, "root\n", run(t, before, "get /app").out)
 
-	remove := "setAcl -R /app --remove " + oldID + ":cdrwa\n"
-	got = run(t, after, remove+remove+"getAcl -R /app")
-	assert.Equal(t, "Changed 5 of 5 ACLs\nChanged 0 of 5 ACLs\n", got.err)
+	got = run(t, after, "setAcl -R /app --remove "+oldID+":cdrwa\ngetAcl -R /app")
+	assert.Equal(t, "Changed 5 of 5 ACLs\n", got.err)
 	assert.Equal(t, "/app "+newID+":cdrwa\n"+
 		"/app/a world:anyone:r,ip:10.0.0.1:r,"+newID+":cdrwa\n"+
 		"/app/a/x "+newID+":cdrwa\n", got.out)
 	assert.Equal(t, ExitPermission, run(t, before, "get /app/a/x").code)
+}
+
+func TestRotatePasswordWithMixedACLs(t *testing.T) {
+	o := startWithTree(t)
+	const open = "world:anyone:ra"
+	got := run(t, o, "setAcl -R /app "+open+"\n"+
+		"setAcl /app --add "+oldID+":cdrwa\n"+
+		"setAcl /app/a/x "+open+","+oldID+":r,"+oldID+":w")
+	require.Zero(t, got.code, got.err)
+
+	rotate := "setAcl -R /app --add " + newID + ":cdrwa --like " + oldID
+	got = run(t, o, rotate+"\n"+rotate+" --remove "+oldID+":cdrwa\ngetAcl -R /app/a\n")
+	assert.Equal(t, "Changed 2 of 5 ACLs\nChanged 2 of 5 ACLs\n", got.err)
+	assert.Equal(t, "/app/a "+open+"\n/app/a/x "+open+","+newID+":rw\n", got.out)
+	assert.Contains(t, run(t, o, "getAcl -R /app").out, "/app "+open+","+newID+":cdrwa\n")
+
+	got = run(t, o, "setAcl -R /app --add ip:::1:cr --like "+newID+"\ngetAcl -R /app/a/x")
+	assert.Equal(t, "/app/a/x "+open+","+newID+":rw,ip:::1:r\n", got.out, "only listed permissions")
+}
+
+func TestSetACLFailsIfNoNodeHasTheEntry(t *testing.T) {
+	o := startWithTree(t)
+	require.Zero(t, run(t, o, "setAcl /app/a --add "+oldID+":r").code)
+	before := run(t, o, "getAcl -R /").out
+	for _, args := range []string{
+		"--remove " + newID + ":cdrwa",
+		"--remove " + strings.Replace(oldID, "app", "ap", 1) + ":cdrwa",
+		"--remove " + strings.Replace(oldID, "digest", "sasl", 1) + ":cdrwa",
+		"--remove " + oldID + ":w",
+		"--remove " + oldID + ":",
+		"--remove " + oldID + ":r --remove ip:::1:r --add ip:::2:r",
+		"--add ip:::1:r --like " + newID,
+	} {
+		got := run(t, o, "setAcl -R /app "+args+"\ndeleteall /app")
+		assert.Equal(t, ExitFailed, got.code, args)
+		assert.Contains(t, got.err, "Nothing was changed", args)
+		assert.Equal(t, before, run(t, o, "getAcl -R /").out, args)
+	}
+}
+
+func TestRemoveDropsAnIdentityWhateverItsPermissions(t *testing.T) {
+	id := proto.ID{Scheme: "ip", ID: "::1"}
+	edit := aclEdit{remove: []proto.ACL{{Perms: proto.PermAll, ID: id}}}
+	for _, perms := range []int32{0, proto.PermRead, proto.PermAll, -1} {
+		old := append(client.OpenACL(), proto.ACL{Perms: perms, ID: id})
+		assert.True(t, matches(old, edit.remove[0]), perms)
+		assert.Equal(t, client.OpenACL(), edit.apply(old), perms)
+	}
 }
 
 func TestEditACL(t *testing.T) {
@@ -64,14 +111,19 @@ func TestSetACLChecksBeforeItsFirstChange(t *testing.T) {
 		"create /two\ncreate /two/secret x "+oldID+":cdrwa").code)
 	before := run(t, owner, "getAcl -R /").out
 	for args, code := range map[string]int{
-		"-R /app --add ip:10.0.0.1:r":              ExitPermission, // a hash is masked
-		"-R /app --remove " + oldID + ":a":         ExitPermission,
-		"-R /two world:anyone:ra":                  ExitPermission,
-		"-R /app/a --remove world:anyone:cdrwa":    ExitUsage,
-		"-R /app/a --remove auth::r":               ExitUsage,
-		"-R /app/a --remove digest:app:old:r":      ExitUsage,
-		"-R /app/a --add digest:app:new:r":         ExitUsage,
-		"-R /app/a --add ip:::1:r world:anyone:ra": ExitUsage,
+		"-R /app --add ip:10.0.0.1:r":                    ExitPermission, // a hash is masked
+		"-R /app --remove " + oldID + ":a":               ExitPermission,
+		"-R /two world:anyone:ra":                        ExitPermission,
+		"-R /app/a --remove world:anyone:cdrwa":          ExitUsage,
+		"-R /app/a --remove auth::r":                     ExitUsage,
+		"-R /app/a --remove digest:app:old:r":            ExitUsage,
+		"-R /app/a --add digest:app:new:r":               ExitUsage,
+		"-R /app/a --add ip:::1:r world:anyone:ra":       ExitUsage,
+		"-R /two --add ip:10.0.0.1:r":                    ExitPermission,
+		"-R /app/a --add ip:10.0.0.1:":                   ExitUsage,
+		"-R /app/a --add ip:::1:r --like world":          ExitUsage,
+		"-R /app/a --add ip:::1:r --like digest:app:old": ExitUsage,
+		"-R /app/a --like world:anyone world:anyone:ra":  ExitUsage,
 		"-R /app/a":                          ExitUsage,
 		"-R /app/a --add ip:10.0.0.1:r -v 7": ExitConflict,
 		"-R /app world:anyone:ra -v 0":       ExitConflict,
@@ -79,6 +131,9 @@ func TestSetACLChecksBeforeItsFirstChange(t *testing.T) {
 	} {
 		got := run(t, o, "setAcl "+args)
 		assert.Equal(t, code, got.code, "%s: %s", args, got.err)
+		if code == ExitPermission {
+			assert.Contains(t, got.err, "Nothing was changed", args)
+		}
 		assert.Equal(t, before, run(t, owner, "getAcl -R /").out, args)
 	}
 }
