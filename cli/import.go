@@ -54,7 +54,7 @@ func importTree(ctx context.Context, c *call) error {
 		im.reportStopped(len(plan.Steps()), err)
 		return im.explain(err)
 	}
-	err = plan.Finish(ctx)
+	err = plan.AdvanceCounters(ctx)
 	im.printSummary(plan)
 	return im.explain(err)
 }

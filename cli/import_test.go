@@ -220,20 +220,7 @@ func TestImportKeepsExistingACLsAndOmittedParents(t *testing.T) {
 }
 
 func TestImportBelowReadOnlyParent(t *testing.T) {
-	const text = `{root: /r, nodes: [{path: /a},
-		{path: /, data: x, counter: 5, defaultAcl: [{scheme: world, id: anyone, perms: r}]}]}`
-	o := startWithTree(t)
-	run(t, o, "create /interrupted x world:anyone:cdra\n")
-	for _, root := range []string{"/r", "/interrupted"} {
-		got := run(t, o, text, "import", "-", root)
-		assert.Zero(t, got.code, got.err)
-		got = run(t, o, text, "diff", "-a", root, "-f", "-")
-		assert.Zero(t, got.code, got.out)
-	}
-}
-
-func TestImportBelowParentOfAnotherUser(t *testing.T) {
-	const text = `{root: /r, nodes: [{path: /, defaultAcl: [{scheme: ip, id: 192.0.2.1, perms: cr}]}, {path: /a}]}`
+	const text = `{root: /r, nodes: [{path: /, defaultAcl: [{scheme: world, id: anyone, perms: r}]}, {path: /a}]}`
 	got := run(t, startWithTree(t), text, "import", "-")
 	assert.Equal(t, ExitPermission, got.code)
 	assert.Contains(t, got.err, "stopped after 1 of 2 changes. Run it again as a user whom the ACLs")

@@ -6,7 +6,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"zebu/internal/client"
@@ -71,61 +70,4 @@ func overwrite(ctx context.Context, c *client.Client, abs string, ch *change) (e
 		_, err = c.SetACL(ctx, abs, ch.acl, client.AnyVersion)
 	}
 	return err
-}
-
-// fillingACL returns the temporary ACL of a node whose own ACL lets nobody create its children or
-// advance its counter. It lets the readers do so. It is nil for all other nodes.
-func fillingACL(n *node) []proto.ACL {
-	var needed, granted int32
-	if len(n.children) > 0 {
-		needed = proto.PermCreate
-	}
-	if int(n.counter) > len(n.children) {
-		needed = proto.PermCreate | proto.PermDelete
-	}
-	acl := slices.Clone(n.acl)
-	for i, a := range acl {
-		granted |= a.Perms
-		if a.Perms&proto.PermRead != 0 {
-			acl[i].Perms |= proto.PermCreate | proto.PermDelete | proto.PermAdmin
-		}
-	}
-	if granted&needed == needed || granted&proto.PermRead == 0 {
-		return nil
-	}
-	return acl
-}
-
-// isUnfinished reports whether dst still has the temporary ACL of src.
-func isUnfinished(src, dst *node) bool {
-	acl := fillingACL(src)
-	return acl != nil && client.SameACL(acl, dst.acl) && !client.SameACL(acl, openACL())
-}
-
-// postponeACL gives a change the temporary ACL of src, if it needs one. [Mirror.finishNodes] then
-// sets the final ACL. A restore is exempt, because a second run would not finish the node.
-func (m *Mirror) postponeACL(ch *change, src *node) {
-	writes := !m.verify && !m.o.DryRun && (ch.kind == create || ch.kind == setACL)
-	if !writes || m.o.ACL != ACLCopy || m.saved != nil {
-		return
-	}
-	if acl := fillingACL(src); acl != nil {
-		final := change{kind: setACL, path: ch.path, acl: ch.acl, version: client.AnyVersion}
-		ch.acl, m.postponed = acl, append(m.postponed, final)
-	}
-}
-
-// finishNodes advances the counters, and then sets the postponed ACLs.
-func (m *Mirror) finishNodes(ctx context.Context) error {
-	if err := m.advanceCounters(ctx); err != nil {
-		return err
-	}
-	changes := m.postponed
-	m.postponed = nil
-	return m.dst.write(ctx, changes, func(ch *change, err error) error {
-		if err != nil && !errors.Is(err, proto.ErrNoNode) {
-			m.fail(ch.path, fmt.Errorf("destination: set the final ACL: %w", err))
-		}
-		return nil
-	})
 }

@@ -60,23 +60,3 @@ func TestCopyProtectsNodeBeforeItWritesSecret(t *testing.T) {
 		})
 	}
 }
-
-func TestCopyBelowReadOnlyParents(t *testing.T) {
-	c, addr := startServer(t)
-	createNodes(t, c, "/s=", "/s/q=", "/s/q/a=1", "/existing=")
-	consume(t, c, "/s/q", 3)
-	readOnly := anyoneMay(proto.PermRead)
-	setACL(t, c, "/s", readOnly)
-	setACL(t, c, "/s/q", readOnly)
-	createNodes(t, c, "/stopped=")
-	setACL(t, c, "/stopped", anyoneMay(proto.PermAll&^proto.PermWrite))
-	includes := map[string][]string{"/new": nil, "/existing": nil, "/part": {"a"}, "/stopped": {"a"}}
-	for dst, include := range includes {
-		for _, do := range []pass{(*mirror.Mirror).Copy, (*mirror.Mirror).Compare} {
-			_, reported := run(t, mirror.Options{Include: include}, addr+"/s", addr+dst, do)
-			assert.Empty(t, reported, dst)
-		}
-		assert.Equal(t, readOnly, aclOf(t, c, dst))
-		assert.Equal(t, readOnly, aclOf(t, c, dst+"/q"))
-	}
-}

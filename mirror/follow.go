@@ -186,7 +186,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	if err := m.commit(ctx, removals); err != nil {
 		return contextCause(ctx, err)
 	}
-	return contextCause(ctx, m.finishNodes(ctx))
+	return contextCause(ctx, m.advanceCounters(ctx))
 }
 
 // planDeletion returns the removal of a node that no longer exists at the source.

@@ -78,8 +78,6 @@ type Mirror struct {
 	// present has paths that are known to exist at the destination; see createParents.
 	present map[string]struct{}
 
-	postponed []change // see postponeACL
-
 	// sequential has the numbers of the sequential nodes that have been compared since the counters
 	// were last advanced.
 	sequential map[parents][]int32
@@ -362,7 +360,7 @@ func (m *Mirror) forEach(
 // fetch reads nodes at both ends.
 func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 	return m.forEach(ctx, visits, func(ctx context.Context, v *visit) (err error) {
-		v.src, err = m.src.read(ctx, v.path, m.o.ACL == ACLCopy)
+		v.src, err = m.src.read(ctx, v.path, v.selected && m.o.ACL == ACLCopy)
 		if err != nil {
 			return fmt.Errorf("source: %w", err)
 		}
@@ -371,7 +369,7 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 		case m.isUndo() && m.saved.znode(m.o.Source.abs(v.path), false).IsAncestor:
 			err = m.findAncestor(ctx, v)
 		case v.src != nil || v.changed:
-			v.dst, err = m.dst.read(ctx, v.path, m.o.ACL != ACLSkip)
+			v.dst, err = m.dst.read(ctx, v.path, v.selected && m.o.ACL != ACLSkip)
 			v.releaseData()
 		}
 		if err != nil {
@@ -425,7 +423,7 @@ func (m *Mirror) pass(ctx context.Context) error {
 	if err := m.compareAll(ctx); err != nil {
 		return err
 	}
-	if err := m.finishNodes(ctx); err != nil {
+	if err := m.advanceCounters(ctx); err != nil {
 		return contextCause(ctx, err)
 	}
 	m.count.passes.Add(1)

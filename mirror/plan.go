@@ -59,11 +59,6 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		return nil, extra
 	}
 	m.recordSourceNode(v)
-	if !v.selected && d != nil && isUnfinished(s, d) { // an earlier run has created it as a parent
-		changes = []change{{kind: setACL, path: v.path, acl: s.acl, version: d.aclVersion}}
-		m.postponeACL(&changes[0], s)
-		return changes, extra
-	}
 	if !v.selected || (s.implied && d != nil && !d.ephemeral) {
 		return nil, extra
 	}
@@ -78,9 +73,6 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 	if needsHash && client.IsMasked(s.acl) {
 		m.fail(v.path, ErrMasked)
 		return nil, extra
-	}
-	for i := range changes {
-		m.postponeACL(&changes[i], s)
 	}
 	return changes, extra
 }
@@ -131,7 +123,7 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 	}
 	switch {
 	case m.o.ACL == ACLSkip, client.SameACL(acl, d.acl), !m.verify && mayBeSameACL(d.acl, acl):
-	case s.defaultACL && !isUnfinished(s, d):
+	case s.defaultACL:
 		if !client.SameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
 			m.count.differing.Add(1)
 		}
@@ -320,7 +312,6 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 		}
 		ch := creation(path, s, m.aclFor(s))
 		ch.keepACL = true
-		m.postponeACL(&ch, s)
 		missing = append(missing, ch)
 	}
 	slices.Reverse(missing)

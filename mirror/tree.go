@@ -231,11 +231,10 @@ func (p *Plan) Apply(ctx context.Context, done func(Step) error) error {
 	return p.m.dst.write(ctx, p.changes, report)
 }
 
-// Finish advances the sequence counters, and sets the ACLs that would have prevented that or the
-// creation of children. It must follow [Plan.Apply].
-func (p *Plan) Finish(ctx context.Context) error {
-	if err := p.m.finishNodes(ctx); err != nil {
-		return fmt.Errorf("set the sequence counters and the final ACLs: %w", err)
+// AdvanceCounters advances the sequence counters. It must follow [Plan.Apply].
+func (p *Plan) AdvanceCounters(ctx context.Context) error {
+	if err := p.m.advanceCounters(ctx); err != nil {
+		return fmt.Errorf("advance the sequence counters: %w", err)
 	}
 	return p.err
 }
