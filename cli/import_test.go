@@ -354,3 +354,14 @@ func TestImportKeepsDigestThatIsNoHash(t *testing.T) {
 	assert.Zero(t, got.code, got.err)
 	assert.Contains(t, run(t, o, "", "export", "/p").out, "joe:plain")
 }
+
+func TestStoppedImportProtectsNoLaterNode(t *testing.T) {
+	o := startWithTree(t)
+	require.Zero(t, run(t, o, "create /s\ncreate /s/a old world:anyone:r\ncreate /s/b old\n").code)
+	file := filepath.Join(t.TempDir(), "s.yaml")
+	const node = "data: secret, acl: [{scheme: ip, id: 192.0.2.1, perms: r}]"
+	text := "{root: /s, nodes: [{path: /a, " + node + "}, {path: /b, " + node + "}]}"
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	assert.Equal(t, ExitPermission, run(t, o, "addauth digest joe:pw\nimport '"+file+"'\n").code)
+	assert.Equal(t, "old\n", run(t, o, "", "get", "/s/b").out)
+}

@@ -191,9 +191,8 @@ func (m *Mirror) advanceCounter(
 	ctx context.Context, p parents, unnamed *semaphore.Weighted,
 ) (advanced bool, err error) {
 	current, err := m.dst.counter(ctx, p.dst)
-	_, isPlanned := m.planned[p.dst]
-	if errors.Is(err, proto.ErrNoNode) && (!m.o.DryRun || !isPlanned) {
-		return false, nil // it is not included, its creation has failed, or a client has deleted it
+	if errors.Is(err, proto.ErrNoNode) && !m.o.DryRun {
+		return false, nil // its creation has failed, or a client has deleted it
 	}
 	if err != nil && !errors.Is(err, proto.ErrNoNode) {
 		return false, err

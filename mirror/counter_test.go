@@ -149,15 +149,15 @@ func TestRestoreKeepsCounters(t *testing.T) {
 
 func TestParentsOfIncludedNodesKeepCounters(t *testing.T) {
 	c, addr := startServer(t)
-	createNodes(t, c, "/s", "/s/ids", "/s/ids/conf", "/s/other")
+	createNodes(t, c, "/s", "/s/ids", "/s/ids/n-0000000000", "/s/other", "/d", "/d/other")
 	consume(t, c, "/s/ids", 5)
 	consume(t, c, "/s/other", 5)
 	do := func(o mirror.Options, p pass) []string {
-		o.Include = []string{"conf"}
+		o.Include = []string{"n-*"}
 		_, steps := run(t, o, addr+"/s", addr+"/d", p)
 		return steps
 	}
-	assert.Equal(t, []string{"counter /ids", "create /", "create /ids", "create /ids/conf"},
+	assert.Equal(t, []string{"counter /ids", "create /ids", "create /ids/n-0000000000"},
 		do(mirror.Options{DryRun: true}, (*mirror.Mirror).Copy))
 	do(mirror.Options{CounterSteps: -1}, (*mirror.Mirror).Copy)
 	assert.Equal(t, []string{"counter /ids"}, do(mirror.Options{}, (*mirror.Mirror).Compare))

@@ -81,8 +81,7 @@ type Mirror struct {
 	// sequential has the numbers of the sequential nodes that have been compared since the counters
 	// were last advanced.
 	sequential map[parents][]int32
-	// planned has, in a dry run, the number of creations below each absolute path. It has an
-	// entry for each created node too.
+	// planned has, in a dry run, the number of creations below each absolute path.
 	planned      map[string]int32
 	longAdvances *semaphore.Weighted // see counterRequests
 
@@ -573,9 +572,7 @@ func (m *Mirror) report(lists ...[]change) {
 				m.countChange(&changes[i])
 			}
 			if changes[i].kind == create {
-				abs := m.o.Destination.abs(changes[i].path)
-				m.planned[abs] += 0
-				m.planned[parent(abs)]++
+				m.planned[parent(m.o.Destination.abs(changes[i].path))]++
 			}
 			m.reportStep(w, m.displayPath(changes[i].path))
 		}
