@@ -96,6 +96,7 @@ func TestUnequalMaxBuffers(t *testing.T) {
 				wait.Until(t, path, func() bool { return m.has(path) })
 			}
 		}
+		afterFirstStart(t, a.cfg, small.cfg)
 		restartAll(a, small)
 		restartAll(c)
 		require.True(t, small.leads())

@@ -53,7 +53,7 @@ func TestConsoleShowsElection(t *testing.T) {
 	assert.Equal(t, "/console/", resp.Request.URL.Path)
 }
 
-// TestConsoleShowsOutage opens a page of a member that is alone, and then gives it a quorum.
+// TestConsoleShowsOutage opens a page of a member that is alone, and then starts the others.
 func TestConsoleShowsOutage(t *testing.T) {
 	level.NeedAll(t)
 	base := peertest.FreePorts(t, 12)
@@ -73,6 +73,7 @@ func TestConsoleShowsOutage(t *testing.T) {
 	await(`document.querySelector("main .notice")`)
 
 	startWithConsole(t, base, 1)
+	startWithConsole(t, base, 2)
 	await(`document.getElementById("outage").offsetHeight === 0`)
 	await(`document.querySelector(".list")?.innerText.includes("zookeeper")`)
 	require.NoError(t, page.Click("nav a"))

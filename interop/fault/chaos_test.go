@@ -122,7 +122,7 @@ type settings struct {
 func drawSettings(seed uint64, r *rand.Rand) settings {
 	// The fourth member of a zoo.cfg leaves three voters when it is an observer or removed.
 	s := settings{members: 4}
-	r.IntN(4) // the fixed seeds were chosen with this draw
+	r.IntN(4)              // the fixed seeds were chosen with this draw
 	s.leases = seed%5 != 0 // otherwise the members have ZooKeeper's timing
 	s.audit = seed%3 == 1
 	if seed%2 == 0 {
