@@ -64,9 +64,10 @@ func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
 					return errNotServing
 				}
 				kind := eventKinds[e.Type]
-				if kind == deleted {
+				switch kind {
+				case deleted:
 					delete(readable, e.Path)
-				} else if kind == created {
+				case created:
 					readable[e.Path] = true
 				}
 				if kind != "" && e.Zxid > last && c.isListed(r, path, e.Path, readable) {
