@@ -190,7 +190,7 @@ func TestCausesOfOtherElections(t *testing.T) {
 		`cause: server \d transferred leadership`)
 
 	s.AwaitServing(1, 2, 3)
-	s.Stop(2)
+	s.Kill(2) // a leader that stops would hand over first
 	s.AwaitServing(1, 3)
 	super := s.connect(1, "ops", time.Minute)
 	require.NoError(s.t, super.Auth("digest", "super:test"))

@@ -38,6 +38,12 @@ func startReplacement(t *testing.T) *replacement {
 // down, and when its successor serves.
 func (r *replacement) replaceAll(kind string, check func()) {
 	r.T.Helper()
+	if kind != "zebu" && r.Member(1).Factory.Name() == "zebu" { // the manual's step before a rollback
+		lines := r.Lines
+		r.Lines = append(slices.Clip(lines), "zebu.session.derivedPasswords=true")
+		r.replaceAll("zebu", check)
+		r.Lines = lines
+	}
 	leader := r.Leader()
 	for i := range 3 {
 		id := (leader+i)%3 + 1
