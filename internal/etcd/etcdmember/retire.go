@@ -188,10 +188,16 @@ func isPermanent(err error) bool {
 }
 
 func (r *Retirement) exchange() error {
-	m, member := r.m, r.m.memberPath()
-	if etcddir.IsTombstone(member) { // an earlier attempt has failed only at its last step
-		return vfs.OS.SyncDir(m.flags.DataDir)
+	if !etcddir.IsTombstone(r.m.memberPath()) { // an earlier attempt may have failed only at the sync
+		if err := r.m.placeTombstone(); err != nil {
+			return err
+		}
 	}
+	return vfs.OS.SyncDir(r.m.flags.DataDir)
+}
+
+func (m *Member) placeTombstone() error {
+	member := m.memberPath()
 	if !exists(member) {
 		return writeTombstone(member, m.findKept())
 	}
@@ -213,5 +219,5 @@ func (r *Retirement) exchange() error {
 	}
 	m.log.Info("this member has a write that etcd lacks, so a file that keeps etcd from starting "+
 		"has replaced "+member, zap.String("oldFiles", kept))
-	return vfs.OS.SyncDir(m.flags.DataDir)
+	return nil
 }
