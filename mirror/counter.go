@@ -15,6 +15,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -62,6 +63,12 @@ func sequenceNumber(path string) (n int32, ok bool) {
 	}
 	number, err := strconv.ParseUint(path[len(path)-sequenceDigits:], 10, 31)
 	return int32(number), err == nil
+}
+
+// mayMatchNumber reports whether a pattern may match a name that ends in a digit.
+func mayMatchNumber(pattern string) bool {
+	pattern = strings.TrimRight(pattern, "/")
+	return strings.TrimRight(pattern, "*?]0123456789") != pattern
 }
 
 // recordSequential records the number of a node that is copied, if it has one.
@@ -191,8 +198,9 @@ func (m *Mirror) advanceCounter(
 	ctx context.Context, p parents, unnamed *semaphore.Weighted,
 ) (advanced bool, err error) {
 	current, err := m.dst.counter(ctx, p.dst)
-	if errors.Is(err, proto.ErrNoNode) && !m.o.DryRun {
-		return false, nil // its creation has failed, or a client has deleted it
+	_, isPlanned := m.planned[p.dst]
+	if errors.Is(err, proto.ErrNoNode) && (!m.o.DryRun || !isPlanned) {
+		return false, nil // it is not included, its creation has failed, or a client has deleted it
 	}
 	if err != nil && !errors.Is(err, proto.ErrNoNode) {
 		return false, err

@@ -149,18 +149,17 @@ func TestRestoreKeepsCounters(t *testing.T) {
 
 func TestParentsOfIncludedNodesKeepCounters(t *testing.T) {
 	c, addr := startServer(t)
-	createNodes(t, c, "/s", "/s/ids", "/s/ids/n-0000000000", "/s/other", "/d", "/d/other")
-	consume(t, c, "/s/ids", 5)
+	createNodes(t, c, "/s", "/s/drained", "/s/other", "/d", "/d/drained")
+	consume(t, c, "/s/drained", 5)
 	consume(t, c, "/s/other", 5)
-	do := func(o mirror.Options, p pass) []string {
-		o.Include = []string{"n-*"}
+	do := func(pattern string, dryRun bool, p pass) []string {
+		o := mirror.Options{Include: []string{pattern}, DryRun: dryRun}
 		_, steps := run(t, o, addr+"/s", addr+"/d", p)
 		return steps
 	}
-	assert.Equal(t, []string{"counter /ids", "create /ids", "create /ids/n-0000000000"},
-		do(mirror.Options{DryRun: true}, (*mirror.Mirror).Copy))
-	do(mirror.Options{CounterSteps: -1}, (*mirror.Mirror).Copy)
-	assert.Equal(t, []string{"counter /ids"}, do(mirror.Options{}, (*mirror.Mirror).Compare))
-	assert.Empty(t, do(mirror.Options{}, (*mirror.Mirror).Copy))
-	assert.Equal(t, "/d/ids/0000000006", enqueue(t, c, "/d/ids/"))
+	assert.Empty(t, do("*.cfg", false, (*mirror.Mirror).Compare))
+	assert.Equal(t, []string{"counter /drained"}, do("n-*", true, (*mirror.Mirror).Copy))
+	assert.Equal(t, []string{"counter /drained"}, do("n-*", false, (*mirror.Mirror).Compare))
+	assert.Empty(t, do("n-*", false, (*mirror.Mirror).Copy))
+	assert.Equal(t, "/d/drained/0000000005", enqueue(t, c, "/d/drained/"))
 }

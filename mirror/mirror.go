@@ -81,7 +81,8 @@ type Mirror struct {
 	// sequential has the numbers of the sequential nodes that have been compared since the counters
 	// were last advanced.
 	sequential map[parents][]int32
-	// planned has, in a dry run, the number of creations below each absolute path.
+	// planned has, in a dry run, the number of creations below each absolute path. It has an
+	// entry for each created node too.
 	planned      map[string]int32
 	longAdvances *semaphore.Weighted // see counterRequests
 
@@ -572,7 +573,9 @@ func (m *Mirror) report(lists ...[]change) {
 				m.countChange(&changes[i])
 			}
 			if changes[i].kind == create {
-				m.planned[parent(m.o.Destination.abs(changes[i].path))]++
+				abs := m.o.Destination.abs(changes[i].path)
+				m.planned[abs] += 0
+				m.planned[parent(abs)]++
 			}
 			m.reportStep(w, m.displayPath(changes[i].path))
 		}

@@ -159,10 +159,10 @@ func (m *Mirror) removeData(v *visit, data bool) []change {
 func (m *Mirror) recordSourceNode(v *visit) {
 	if v.selected {
 		m.recordSequential(v.path)
-		m.recordDeletions(v)
 	}
-	if v.selected && len(m.o.Include) > 0 && v.path != "/" {
-		m.recordOmitted(v.path) // its parent may not be included, and numbers the siblings too
+	// A parent numbers its included children too, even if none is left.
+	if v.selected || slices.ContainsFunc(m.o.Include, mayMatchNumber) {
+		m.recordDeletions(v)
 	}
 	if v.selected && isSequential(v.path) {
 		m.count.sequential.Add(1)

@@ -370,7 +370,7 @@ func (z *zkStore) write(ctx context.Context, changes []change, done outcome) err
 func (z *zkStore) batchLength(changes []change) (n int) {
 	for size := 0; n < min(len(changes), batchOps); n++ {
 		size += len(z.root) + changes[n].size()
-		// An import stops at its first error, so it must not change the ACLs of later nodes before.
+		// An import may stop after any batch, which must not leave temporary ACLs on other nodes.
 		isAlone := z.guarded && (changes[n].protection != nil || changes[0].protection != nil)
 		if n > 0 && (size > z.batch || isAlone) {
 			break
