@@ -74,7 +74,7 @@ func launch(w who) step {
 // start starts members, and waits until all started members serve.
 func start(w who) step { return sequence(each(w, (*site).launch), awaitService) }
 
-// startWithout starts members that lack the consent of others. On zebu, it runs the printed command.
+// startWithout starts members that lack others' consent. On zebu, it runs the printed command.
 func startWithout(w who) step {
 	return sequence(launch(w), func(s *site) {
 		s.leader = w(s)[0] // until the next write
