@@ -1,53 +1,75 @@
 package storage
 
 import (
+	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"zebu/internal/files"
 	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
+	"zebu/proto"
 )
 
-// MarkWithoutLogs records that the snapshots of a new directory need no logs. Call it after they
-// are written.
-func MarkWithoutLogs(fsys vfs.FS, snapDir string) error {
-	mark := historyend.Mark{State: historyend.Closed}
-	return vfs.ReplaceFile(fsys, filepath.Join(snapDir, files.HistoryEndCopy), mark.Append(nil))
-}
+// This file finds out whether ZooKeeper has used a directory since zebu did. It relies on no file
+// times, because a copy changes them.
+
+// firstSnapshotID is the dbid of a snapshot that [Options.IsNew] has written. ZooKeeper ignores it.
+// Before it logs a write, it either rewrites that snapshot with its own dbid, or enters an epoch.
+const firstSnapshotID = trailersID
 
 // MayHideLostLogs reports whether a directory has snapshots whose logs are elsewhere, and
-// [Store.Restore] could not tell that those are missing. That is so if ZooKeeper has run last.
+// [Store.Restore] could not tell that those are missing.
 func MayHideLostLogs(fsys vfs.FS, snapDir string) bool {
-	names, _ := fsys.ReadDir(snapDir) // Open reports errors
-	has := func(prefix string) bool {
-		return slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, prefix) })
-	}
-	if !has(files.Snapshot) || has(files.Log) {
+	snaps, _ := list(fsys, snapDir, snapshotPrefix) // Open reports errors
+	logs, _ := list(fsys, snapDir, logPrefix)
+	if len(snaps) == 0 || len(logs) > 0 {
 		return false
 	}
-	markPath := filepath.Join(snapDir, files.HistoryEndCopy)
-	marked, err := fsys.Stat(markPath)
-	if err != nil {
-		return true
-	}
 	s := Store{opt: Options{FS: fsys}, snapDir: snapDir}
-	if p, _ := s.readEpochPair(currentEpochName); p.isRenewed() {
+	epoch, _ := s.readEpochPair(currentEpochName)
+	content, err := s.read(filepath.Join(snapDir, files.HistoryEndCopy))
+	if err != nil {
+		return len(snaps) > 1 || !epoch.agrees() || !isFirstSnapshot(fsys, snaps[0].path)
+	}
+	// ZooKeeper leaves the mark as it was, and may have changed nothing but its logs.
+	mark := historyend.Parse(content)
+	looksComplete := mark.State == historyend.Closed && snaps[len(snaps)-1].zxid >= mark.Zxid
+	return looksComplete || epoch.isRenewed()
+}
+
+func isFirstSnapshot(fsys vfs.FS, path string) bool {
+	r, err := OpenSnapshot(fsys, path)
+	if err != nil {
+		return false
+	}
+	defer r.Close()
+	head := make([]byte, fileHeaderSize)
+	_, err = io.ReadFull(r, head)
+	var h proto.FileHeader
+	h.Decode(new(proto.NewDecoder(head)))
+	return err == nil && h.DBID == firstSnapshotID
+}
+
+// IsContinued reports whether ZooKeeper has entered an epoch or begun a log in this directory since
+// zebu last ran. Call it before [Store.Restore].
+func (s *Store) IsContinued() bool {
+	if s.checkEpochs() == nil && s.epochs.renewed {
 		return true
 	}
-	content, _ := s.read(markPath)
-	mark := historyend.Parse(content)
-	reachesMark := func(name string) bool {
-		snap, ok := parseName(name, files.Snapshot)
-		return ok && snap.zxid >= mark.Zxid
+	end, copied, err := s.log.mark.Read()
+	mark := max(end.Zxid, copied.Zxid)
+	logs, _ := list(s.opt.FS, s.logDir, logPrefix) // Restore reports errors
+	return err == nil && mark > 0 && slices.ContainsFunc(logs, func(log dataFile) bool {
+		return log.zxid > mark && s.isZooKeepersLog(log.path)
+	})
+}
+
+func (s *Store) isZooKeepersLog(path string) bool {
+	r, err := OpenLog(s.opt.FS, path, s.opt.MaxRecord)
+	if err != nil {
+		return false
 	}
-	// ZooKeeper writes one of these before it serves, and leaves the mark as it was.
-	isNewer := func(name string) bool {
-		st, err := fsys.Stat(filepath.Join(snapDir, name))
-		return err == nil && st.ModTime().After(marked.ModTime()) &&
-			(name == currentEpochName || strings.HasPrefix(name, files.Snapshot))
-	}
-	return mark.State == historyend.Closed && slices.ContainsFunc(names, reachesMark) &&
-		slices.ContainsFunc(names, isNewer)
+	defer r.Close()
+	return r.tail.Torn == "" && !r.trailers
 }

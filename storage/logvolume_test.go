@@ -4,41 +4,90 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/must"
+	"zebu/internal/files"
 	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
+	"zebu/proto"
 )
 
+// writeHeaders writes files that have only a header or a mark. The epoch files have the epoch 2.
+func writeHeaders(t *testing.T, dir string, contents map[string][]byte) {
+	for name, content := range contents {
+		if content == nil {
+			content = []byte("2")
+		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+	}
+}
+
+func markAt5(state historyend.State) []byte {
+	return historyend.Mark{State: state, Zxid: 5}.Append(nil)
+}
+
 func TestMayHideLostLogs(t *testing.T) {
-	const mark = "copy.historyEnd"
+	const mark = files.HistoryEndCopy
+	type dir = map[string][]byte
+	snapshot := func(id int64) []byte {
+		return (&proto.FileHeader{Magic: proto.SnapshotMagic, Version: 2, DBID: id}).Append(nil)
+	}
+	plain, first := snapshot(snapshotDBID), snapshot(firstSnapshotID)
+	closed, open := markAt5(historyend.Closed), markAt5(historyend.Open)
 	for name, c := range map[string]struct {
-		files []string // from the oldest to the newest; currentEpoch has 2, and the mark zxid 5
-		state historyend.State
+		files dir
 		want  bool
 	}{
-		"no snapshot":              {[]string{"currentEpoch"}, 0, false},
-		"only ZooKeeper":           {[]string{"snapshot.0"}, 0, true},
-		"logs beside it":           {[]string{"snapshot.0", "log.1"}, 0, false},
-		"stopped zebu":             {[]string{"snapshot.5", mark, "other"}, historyend.Closed, false},
-		"crashed zebu":             {[]string{mark, "snapshot.9"}, historyend.Open, false},
-		"the mark shows the loss":  {[]string{mark, "snapshot.4"}, historyend.Closed, false},
-		"ZooKeeper's snapshot":     {[]string{mark, "snapshot.5"}, historyend.Closed, true},
-		"ZooKeeper has followed":   {[]string{"snapshot.5", mark, "currentEpoch"}, historyend.Closed, true},
-		"ZooKeeper in a new epoch": {[]string{"snapshot.0", "currentEpoch", "copy.currentEpoch.1", mark}, historyend.Open, true},
+		"no snapshot":               {dir{"currentEpoch": nil}, false},
+		"only ZooKeeper":            {dir{"snapshot.0": plain}, true},
+		"an empty file":             {dir{"snapshot.0": {}}, true},
+		"logs beside it":            {dir{"snapshot.0": plain, "log.1": nil}, false},
+		"crashed zebu":              {dir{mark: open, "snapshot.9": plain}, false},
+		"the mark shows the loss":   {dir{mark: closed, "snapshot.4": plain}, false},
+		"a snapshot at the mark":    {dir{mark: closed, "snapshot.5": plain}, true},
+		"a snapshot after the mark": {dir{mark: closed, "snapshot.4": plain, "snapshot.6": plain}, true},
+		"ZooKeeper in a new epoch": {
+			dir{mark: open, "snapshot.0": plain, "currentEpoch": nil, "copy.currentEpoch.1": nil}, true,
+		},
+		"restored":                {dir{"snapshot.5": first}, false},
+		"a restored member":       {dir{"snapshot.5": first, "currentEpoch": nil, "copy.currentEpoch.2": nil}, false},
+		"restored, and then used": {dir{"snapshot.5": first, mark: closed}, true},
+		"restored for ZooKeeper":  {dir{"snapshot.5": first, "snapshot.9": plain}, true},
+		"restored for a follower": {dir{"snapshot.5": first, "currentEpoch": nil}, true},
 	} {
 		dir := t.TempDir()
-		for i, file := range c.files {
-			content, path := []byte("2"), filepath.Join(dir, file)
-			if file == mark {
-				content = historyend.Mark{State: c.state, Zxid: 5}.Append(nil)
-			}
-			require.NoError(t, os.WriteFile(path, content, 0o600))
-			require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(int64(1000+i), 0)))
-		}
+		writeHeaders(t, dir, c.files)
 		assert.Equal(t, c.want, MayHideLostLogs(vfs.OS, dir), name)
+	}
+}
+
+func TestIsContinuedInTheSameEpoch(t *testing.T) {
+	const mark = files.HistoryEndCopy
+	type dir = map[string][]byte
+	log := func(id int64) []byte {
+		return (&proto.FileHeader{Magic: proto.TxnLogMagic, Version: 2, DBID: id}).Append(nil)
+	}
+	closed, open := markAt5(historyend.Closed), markAt5(historyend.Open)
+	for name, c := range map[string]struct {
+		files dir
+		want  bool
+	}{
+		"ZooKeeper's log":       {dir{mark: closed, "log.1": log(trailersID), "log.6": log(0)}, true},
+		"after a crash of zebu": {dir{mark: open, "log.6": log(0)}, true},
+		"before an empty log":   {dir{mark: closed, "log.6": log(0), "log.9": {}}, true},
+		"before a migration":    {dir{mark: closed, "log.5": log(0)}, false},
+		"the copy lags":         {dir{mark: open, files.HistoryEnd: historyend.Mark{State: historyend.Open, Zxid: 6}.Append(nil), "log.6": log(0)}, false},
+		"zebu's log":            {dir{mark: open, "log.6": log(trailersID)}, false},
+		"zebu's empty log":      {dir{mark: open, "log.6": {}}, false},
+		"no mark":               {dir{"log.6": log(0)}, false},
+	} {
+		root := t.TempDir()
+		s := must.Get(Open(DefaultOptions(root)))(t)
+		writeHeaders(t, files.Dir(root), c.files)
+		assert.Equal(t, c.want, s.IsContinued(), name)
+		require.NoError(t, s.Close())
 	}
 }

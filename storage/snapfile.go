@@ -53,7 +53,11 @@ func (s *Store) compressTo(w io.Writer, img Image) error {
 		return err
 	}
 	tails := SnapshotTails{Digest: s.opt.WriteDigest, LastZxid: s.opt.WriteLastZxid}
-	if err := WriteSnapshotStream(c, img, tails); err != nil {
+	dbid := int64(snapshotDBID)
+	if s.opt.IsNew {
+		dbid = firstSnapshotID
+	}
+	if err := writeSnapshotStream(c, img, tails, dbid); err != nil {
 		return err
 	}
 	return c.Close()

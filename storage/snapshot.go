@@ -159,9 +159,13 @@ type SnapshotTails struct {
 // WriteSnapshotStream writes img as a complete uncompressed snapshot file: header, body and
 // checksums (docs/protocol/files.md#snapshots).
 func WriteSnapshotStream(w io.Writer, img Image, tails SnapshotTails) error {
+	return writeSnapshotStream(w, img, tails, snapshotDBID)
+}
+
+func writeSnapshotStream(w io.Writer, img Image, tails SnapshotTails, dbid int64) error {
 	s := newSnapWriter(w)
 	defer s.release()
-	h := proto.FileHeader{Magic: proto.SnapshotMagic, Version: snapshotVersion, DBID: snapshotDBID}
+	h := proto.FileHeader{Magic: proto.SnapshotMagic, Version: snapshotVersion, DBID: dbid}
 	s.buf = h.Append(s.buf)
 	s.body(img)
 	s.writeChecksum()

@@ -52,6 +52,7 @@ type Options struct {
 	AutoCreateDir bool // create missing directories (datadir.autocreate)
 	AutoCreateDB  bool // treat an empty directory as new, not as lost (db.autocreate)
 	Recovering    bool // open the directory despite [ErrRecovering]
+	IsNew         bool // a command creates the directory, and its snapshot needs no logs
 }
 
 // DefaultOptions returns ZooKeeper's defaults (docs/reference/configuration.md) for a data

@@ -211,9 +211,6 @@ func importSource(
 	if made, err = writeImported(&own, from, log); err != nil {
 		return made, err
 	}
-	if err := storage.MarkWithoutLogs(vfs.OS, VersionDir(tmp)); err != nil {
-		return made, err
-	}
 	if err := writeID(cfg, dir); err != nil {
 		return made, err
 	}

@@ -246,6 +246,7 @@ func (o *Offline) WriteForZooKeeper(dir string) (err error) {
 func (o *Offline) writeState(dir string) (err error) {
 	opt := StorageOptions(o.cfg, zap.NewNop())
 	opt.DataDir, opt.LogDir, opt.NoSync, opt.AutoCreateDir = dir, dir, false, true
+	opt.IsNew = true
 	store, err := storage.Open(opt)
 	if err != nil {
 		return err

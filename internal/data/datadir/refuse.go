@@ -47,8 +47,8 @@ func DroppedVoters(cfg *conf.Config, store *storage.Store) (string, error) {
 	return voting.OtherVoters(store)
 }
 
-// checkLogVolume refuses ZooKeeper's snapshots if their log directory does not exist. It must run
-// before the store creates that.
+// checkLogVolume refuses snapshots that ZooKeeper may have continued, if their log directory does
+// not exist. It must run before the store creates that.
 func checkLogVolume(cfg *conf.Config, disk vfs.FS) error {
 	if cfg.DataLogDir == "" {
 		return nil

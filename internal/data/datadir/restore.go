@@ -64,7 +64,7 @@ func WriteRestoredTo(ctx context.Context, cfg *conf.Config, r *backup.Restored, 
 			return err
 		}
 	}
-	return errors.Join(ctx.Err(), storage.MarkWithoutLogs(vfs.OS, VersionDir(dir)))
+	return ctx.Err()
 }
 
 // moveIntoPlace moves the new history in tmp to dir, which has passed checkUnused.
@@ -90,7 +90,7 @@ func moveIntoPlace(fsys vfs.FS, cfg *conf.Config, tmp, dir string) error {
 
 func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
 	opt := CommandOptions(cfg, zap.NewNop())
-	opt.NoSync, opt.AutoCreateDir = false, true
+	opt.NoSync, opt.AutoCreateDir, opt.IsNew = false, true, true
 	store, err := storage.Open(opt)
 	if err != nil {
 		return err

@@ -260,8 +260,8 @@ func (r *Recorder) Sync() error {
 // Close records that no log is open, and closes the files.
 func (r *Recorder) Close() error {
 	err := r.Sync()
-	if r.IsOpen() { // even if it is unchanged: its time shows that no other program has run since
-		r.warn(r.copy.set(Mark{Closed, r.written()}))
+	if closed := (Mark{Closed, r.written()}); r.IsOpen() && r.copy.current() != closed {
+		r.warn(r.copy.set(closed))
 	}
 	return errors.Join(err, r.closeFiles())
 }
