@@ -114,6 +114,9 @@ func (im *importer) explain(err error) error {
 		return &hintedError{withPath(failed.Path, proto.ErrInvalidACL), "The file has an x instead " +
 			"of a password hash, which would lock out that user. Nothing was changed. Export again " +
 			"with admin permission, or edit the ACL in the file."}
+	case errors.Is(err, mirror.ErrMoreOpen):
+		return &hintedError{err, "Nothing was changed. Protect the node with setAcl first. Or edit " +
+			"the file: rename defaultAcl to acl to replace the node's ACL, or remove it to keep that."}
 	case errors.Is(err, mirror.ErrAnonymous):
 		return &hintedError{withPath(failed.Path, proto.ErrNoAuth), "More users can read this node " +
 			"than the file allows. To protect it before the write, first use addauth, as any user."}

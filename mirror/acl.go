@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -15,6 +16,9 @@ import (
 // ErrAnonymous reports that a node cannot be protected before it gets its data.
 var ErrAnonymous = errors.New("more users can read this node than the source's, and protecting " +
 	"it before the write needs an authenticated user and an ACL that the server accepts")
+
+// ErrMoreOpen reports that an existing node would expose what a default ACL protects.
+var ErrMoreOpen = errors.New("more users can read this node than its defaultAcl in the file allows")
 
 var anyone = proto.ID{Scheme: "world", ID: "anyone"}
 
@@ -29,6 +33,26 @@ func hasOtherReaders(acl, limit []proto.ACL) bool {
 	return slices.ContainsFunc(acl, func(a proto.ACL) bool {
 		return a.Perms&proto.PermRead != 0 && !mayRead(limit, a.ID)
 	})
+}
+
+// isMoreOpen reports whether acl has all the readers of limit, and more. An ACL that has other
+// readers instead is not more open: it belongs to another environment.
+func isMoreOpen(acl, limit []proto.ACL) bool {
+	if client.IsMasked(acl) || client.IsMasked(limit) {
+		acl, limit = masked(acl), masked(limit)
+	}
+	return hasOtherReaders(acl, limit) && !hasOtherReaders(limit, acl)
+}
+
+// masked returns an ACL as a user without ADMIN permission sees it.
+func masked(acl []proto.ACL) []proto.ACL {
+	acl = slices.Clone(acl)
+	for i, a := range acl {
+		if user, _, _ := strings.Cut(a.ID.ID, ":"); a.ID.Scheme == "digest" {
+			acl[i].ID.ID = user + ":x"
+		}
+	}
+	return acl
 }
 
 // protect sets the ACL that must precede the data of ch. It adds the permissions that the session

@@ -41,6 +41,8 @@ const (
 	// firstTime takes the place of the source's counter if that is unknown, as for etcd and old
 	// exports. It is the first Unix time with ten digits.
 	firstTime = 1_000_000_000
+	// firstID takes its place for the end of a longer number. A date with seconds is above it.
+	firstID = 100_000_000
 	// counterRequests is the number of transactions in flight that advance one counter, and also
 	// the number of counters that are advanced by many steps at the same time.
 	counterRequests = 4
@@ -78,13 +80,51 @@ func (m *Mirror) recordSequential(path string) {
 		src = "/../" // a Tree does not have the parent of its root
 	}
 	dst := m.o.Destination.abs(path)
-	// Without a counter, a high number is no evidence if it is part of a longer one, or in the
-	// name of the root, which the user chooses.
-	n, _ := sequenceNumber(dst)
-	isDoubtful := n >= smallNumber && (path == "/" || !isSequential(dst))
-	if !isDoubtful || m.knowsCounter(parent(src)) {
+	n, ok := sequenceNumber(dst)
+	switch {
+	case ok && n < smallNumber, m.knowsCounter(parent(src)), path != "/" && isSequential(dst):
 		m.recordNumber(src, dst)
+	case path != "/": // a high number in the name of the root is the user's choice
+		m.longNumbers.add(src, dst)
 	}
+}
+
+// longNumbers has the nodes whose names end in more than ten digits, if the source has no counter.
+// Such a name is sequential if its prefix ends in a digit, but it may be a time or an id instead.
+// Then the last ten digits of it, or of a name of the same form, are nearly always high.
+type longNumbers struct {
+	nodes map[nameForm][][2]string // the absolute paths at both ends
+	isID  map[nameForm]bool
+}
+
+// nameForm is what the names from one generator have in common.
+type nameForm struct {
+	stem   string
+	digits int
+}
+
+func (l *longNumbers) add(src, dst string) {
+	stem := strings.TrimRight(lastName(dst), "0123456789")
+	form := nameForm{stem, len(lastName(dst)) - len(stem)}
+	if form.digits <= sequenceDigits || l.isID[form] {
+		return
+	}
+	if n, ok := sequenceNumber(dst); ok && n < firstID {
+		l.nodes[form] = append(l.nodes[form], [2]string{src, dst})
+		return
+	}
+	l.isID[form] = true
+	delete(l.nodes, form)
+}
+
+// recordLongNumbers records the long numbers that have not turned out to be ids.
+func (m *Mirror) recordLongNumbers() {
+	for _, nodes := range m.longNumbers.nodes {
+		for _, paths := range nodes {
+			m.recordNumber(paths[0], paths[1])
+		}
+	}
+	clear(m.longNumbers.nodes)
 }
 
 // knowsCounter reports whether the source has the counter of a node. The path is absolute.
@@ -141,6 +181,7 @@ func (m *Mirror) advancesCounters() bool {
 
 // advanceCounters advances the recorded counters of the destination, or only compares them.
 func (m *Mirror) advanceCounters(ctx context.Context) error {
+	m.recordLongNumbers()
 	defer clear(m.sequential)
 	defer clear(m.planned)
 	list := slices.SortedFunc(maps.Keys(m.sequential),

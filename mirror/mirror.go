@@ -80,7 +80,8 @@ type Mirror struct {
 
 	// sequential has the numbers of the sequential nodes that have been compared since the counters
 	// were last advanced.
-	sequential map[parents][]int32
+	sequential  map[parents][]int32
+	longNumbers longNumbers
 	// planned has, in a dry run, the number of creations below each absolute path. It has an
 	// entry for each created node too.
 	planned      map[string]int32
@@ -156,6 +157,7 @@ func newMirror(o Options) *Mirror {
 		queue:        newChangeQueue(),
 		present:      map[string]struct{}{},
 		sequential:   map[parents][]int32{},
+		longNumbers:  longNumbers{map[nameForm][][2]string{}, map[nameForm]bool{}},
 		kept:         map[string]struct{}{},
 		planned:      map[string]int32{},
 		emptyIsNull:  o.Source.Etcd || o.Destination.Etcd,

@@ -123,6 +123,9 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 	}
 	switch {
 	case m.o.ACL == ACLSkip, client.SameACL(acl, d.acl), !m.verify && mayBeSameACL(d.acl, acl):
+	case s.defaultACL && !m.verify && isMoreOpen(d.acl, acl) && addsContent(s, d):
+		m.fail(v.path, ErrMoreOpen)
+		return nil
 	case s.defaultACL:
 		if !client.SameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
 			m.count.differing.Add(1)
@@ -138,6 +141,17 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		changes = append(changes, ch)
 	}
 	return changes
+}
+
+// addsContent reports whether the readers of dst would see data or names that only src has.
+func addsContent(src, dst *node) bool {
+	names := slices.Sorted(slices.Values(dst.children))
+	isNew := func(name string) bool {
+		_, exists := slices.BinarySearch(names, name)
+		return !exists
+	}
+	hasOtherData := len(src.data) > 0 && !bytes.Equal(src.data, dst.data)
+	return hasOtherData || slices.ContainsFunc(src.children, isNew)
 }
 
 // removeData handles a path without a key at the source, which exists only because there are keys
@@ -183,12 +197,7 @@ func isSequential(path string) bool {
 // mayBeSameACL is like [client.SameACL], but the digests in got may be masked.
 func mayBeSameACL(want, got []proto.ACL) bool {
 	if client.IsMasked(got) {
-		want = slices.Clone(want)
-		for i, a := range want {
-			if user, _, _ := strings.Cut(a.ID.ID, ":"); a.ID.Scheme == "digest" {
-				want[i].ID.ID = user + ":x"
-			}
-		}
+		want = masked(want)
 	}
 	return client.SameACL(want, got)
 }

@@ -207,6 +207,39 @@ func TestMovedTreesAreWhole(t *testing.T) {
 	}
 }
 
+// An import keeps the ACLs of existing nodes, so it must not give protected data to open ones.
+func TestImportExposesNothing(t *testing.T) {
+	s := startSite(t)
+	t.Setenv("ZEBU_AUTH", ownerAuth)
+	isOpen := func(n movedNode) bool {
+		return slices.ContainsFunc(n.acl, func(a proto.ACL) bool { return a.ID.Scheme == "world" })
+	}
+	for seed := range uint64(10 * level.Rounds(20)) {
+		src, dst := fmt.Sprint("/src", seed), fmt.Sprint("/dst", seed)
+		r := rand.New(rand.NewPCG(seed, 2))
+		s.drawTree(t, r, src, proto.Persistent, 2)
+		s.drawTree(t, r, dst, proto.Persistent, 2)
+		want, before := s.readTree(t, src), s.readTree(t, dst)
+		failure := runRoute(t, "cli -server $A export $SRC $FILE; cli -server $A import $FILE $DST",
+			strings.NewReplacer("$A", s.addr, "$SRC", src, "$DST", dst,
+				"$FILE", filepath.Join(t.TempDir(), "file")))
+		got := s.readTree(t, dst)
+		if failure != "" {
+			require.Contains(t, failure, "more users can read", "seed %d", seed)
+			require.Equal(t, before, got, "seed %d", seed)
+			continue
+		}
+		for path, w := range want {
+			g, old := got[path], before[path]
+			require.Equal(t, string(w.data), string(g.data), "seed %d: %.80q", seed, path)
+			hasNewData := len(g.data) > 0 && string(g.data) != string(old.data)
+			isExposed := isOpen(g) && !isOpen(w) &&
+				(hasNewData || g.stat.NumChildren > old.stat.NumChildren)
+			require.False(t, isExposed, "seed %d: %.80q", seed, path)
+		}
+	}
+}
+
 func TestZeroCounterStepsIgnoreCounters(t *testing.T) {
 	s := startSite(t)
 	values := strings.NewReplacer("$A", s.addr, "$DIR", s.dir, "$FILE", filepath.Join(t.TempDir(), "f"))
