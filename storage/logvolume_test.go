@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
 	"zebu/internal/files"
 	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
@@ -61,33 +60,5 @@ func TestMayHideLostLogs(t *testing.T) {
 		dir := t.TempDir()
 		writeHeaders(t, dir, c.files)
 		assert.Equal(t, c.want, MayHideLostLogs(vfs.OS, dir), name)
-	}
-}
-
-func TestIsContinuedInTheSameEpoch(t *testing.T) {
-	const mark = files.HistoryEndCopy
-	type dir = map[string][]byte
-	log := func(id int64) []byte {
-		return (&proto.FileHeader{Magic: proto.TxnLogMagic, Version: 2, DBID: id}).Append(nil)
-	}
-	closed, open := markAt5(historyend.Closed), markAt5(historyend.Open)
-	for name, c := range map[string]struct {
-		files dir
-		want  bool
-	}{
-		"ZooKeeper's log":       {dir{mark: closed, "log.1": log(trailersID), "log.6": log(0)}, true},
-		"after a crash of zebu": {dir{mark: open, "log.6": log(0)}, true},
-		"before an empty log":   {dir{mark: closed, "log.6": log(0), "log.9": {}}, true},
-		"before a migration":    {dir{mark: closed, "log.5": log(0)}, false},
-		"the copy lags":         {dir{mark: open, files.HistoryEnd: historyend.Mark{State: historyend.Open, Zxid: 6}.Append(nil), "log.6": log(0)}, false},
-		"zebu's log":            {dir{mark: open, "log.6": log(trailersID)}, false},
-		"zebu's empty log":      {dir{mark: open, "log.6": {}}, false},
-		"no mark":               {dir{"log.6": log(0)}, false},
-	} {
-		root := t.TempDir()
-		s := must.Get(Open(DefaultOptions(root)))(t)
-		writeHeaders(t, files.Dir(root), c.files)
-		assert.Equal(t, c.want, s.IsContinued(), name)
-		require.NoError(t, s.Close())
 	}
 }

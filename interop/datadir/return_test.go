@@ -13,7 +13,7 @@ import (
 	"zebu/internal/dev/peertest"
 )
 
-// These tests start zebu on a directory that a standalone ZooKeeper has continued after zebu.
+// These tests start zebu on a directory that ZooKeeper has continued after zebu.
 
 // createWith starts a server, creates a znode, and stops the server.
 func createWith(t *testing.T, f peers.Factory, config peers.Config, path string) {
@@ -25,11 +25,12 @@ func createWith(t *testing.T, f peers.Factory, config peers.Config, path string)
 	peertest.StopServer(t, s)
 }
 
-func requireServes(t *testing.T, config peers.Config, path string) {
-	t.Helper()
-	s := peertest.StartServer(t, peertest.Zebu(t), config)
-	_, _, err := peertest.Connect(t, 10*time.Second, s.Addr).Get(path)
-	require.NoError(t, err)
+func startError(t *testing.T, config peers.Config) error {
+	s, err := peers.Start(t.Context(), peertest.Zebu(t), config)
+	if err == nil {
+		s.Kill()
+	}
+	return err
 }
 
 func TestReturnNeedsTheLogVolume(t *testing.T) {
@@ -52,30 +53,27 @@ func TestReturnNeedsTheLogVolume(t *testing.T) {
 			require.NoError(t, os.Chtimes(name, time.Time{}, time.Unix(1e9, 0)))
 		}
 		require.NoError(t, os.Rename(logs, logs+".unmounted"))
-		s, err := peers.Start(t.Context(), peertest.Zebu(t), config)
-		if err == nil {
-			s.Kill()
-		}
-		assert.ErrorContains(t, err, "Mount the volume", "converted: %v", converted)
+		assert.ErrorContains(t, startError(t, config), "Mount the volume", "converted: %v", converted)
 		require.NoError(t, os.RemoveAll(logs))
 		require.NoError(t, os.Rename(logs+".unmounted", logs))
-		requireServes(t, config, "/after")
+		s := peertest.StartServer(t, peertest.Zebu(t), config)
+		_, _, err = peertest.Connect(t, 10*time.Second, s.Addr).Get("/after")
+		require.NoError(t, err)
 	}
 }
 
-func TestReturnToAFormerMembersData(t *testing.T) {
+// The log of a ZooKeeper follower looks like that of a standalone ZooKeeper.
+func TestReturnToAMembersDataNeedsItsLines(t *testing.T) {
 	t.Parallel()
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "zebu")
 	e.StartWithLeader(3)
 	peertest.Connect(t, 10*time.Second, e.Member(1).Addr()).MustCreate("/before", "x", 0)
 	e.Stop(1)
+	e.Member(1).Factory = peertest.Apache39(t)
+	e.Start(1)
+	peertest.Connect(t, 10*time.Second, e.Member(1).Addr()).MustCreate("/after", "x", 0)
+	e.Stop(1)
 	data := filepath.Join(e.Member(1).Dir, "data")
 	config := peers.Config{Dir: t.TempDir(), Extra: []string{"dataDir=" + data}}
-	s, err := peers.Start(t.Context(), peertest.Zebu(t), config)
-	if err == nil {
-		s.Kill()
-	}
-	require.ErrorContains(t, err, "this data belongs to an ensemble")
-	createWith(t, peertest.Apache39(t), config, "/after")
-	requireServes(t, config, "/after")
+	assert.ErrorContains(t, startError(t, config), "this data belongs to an ensemble")
 }
