@@ -115,8 +115,8 @@ func (im *importer) explain(err error) error {
 			"of a password hash, which would lock out that user. Nothing was changed. Export again " +
 			"with admin permission, or edit the ACL in the file."}
 	case errors.Is(err, mirror.ErrMoreOpen):
-		return &hintedError{err, "Nothing was changed. Protect the node with setAcl first. Or edit " +
-			"the file: rename defaultAcl to acl to replace the node's ACL, or remove it to keep that."}
+		return &hintedError{err, "Nothing was changed. If they may read the file's data, add them " +
+			"to each defaultAcl in the file. Otherwise remove them first, with setAcl -R."}
 	case errors.Is(err, mirror.ErrAnonymous):
 		return &hintedError{withPath(failed.Path, proto.ErrNoAuth), "More users can read this node " +
 			"than the file allows. To protect it before the write, first use addauth, as any user."}
@@ -125,7 +125,8 @@ func (im *importer) explain(err error) error {
 			"A client changed it during the import. Use diff -f to see the differences."}
 	case errors.Is(err, mirror.ErrCounterBehind):
 		return &hintedError{err, "New sequential nodes can fail or repeat numbers. Run the import " +
-			"again with a higher -counter-steps, and with permission to create and delete children."}
+			"again with a higher -counter-steps, and with permission to create and delete children. " +
+			"If the node has no sequential children, use -counter-steps 0."}
 	case errors.As(err, new(proto.ErrCode)), errors.Is(err, proto.ErrConnectionLoss):
 		return withNode(im.root, err)
 	}

@@ -226,13 +226,19 @@ func TestImportRefusesMoreOpenNode(t *testing.T) {
 		hidden = "{scheme: digest, id: 'ann:x', perms: cdrwa}"
 		local  = "{scheme: ip, id: 127.0.0.1, perms: cdrwa}"
 	)
-	setup := fmt.Sprintf("{root: /app, nodes: [{path: /own, acl: [%s]}, {path: /both, acl: [%[1]s, %s]}]}", local, ann)
+	const setup = "{root: /app, nodes: [{path: /own, acl: [" + local + "]}, " +
+		"{path: /both, acl: [" + local + ", " + ann + "]}, " +
+		"{path: /net, acl: [{scheme: ip, id: 127.0.0.0/8, perms: cdrwa}]}, " +
+		"{path: /all, acl: [{scheme: ip, id: 0.0.0.0/0, perms: cdrwa}]}]}"
 	require.Zero(t, run(t, o, setup, "import", "-").code)
 	for nodes, isRefused := range map[string]bool{
 		"{path: /a, data: secret, defaultAcl: [" + ann + "]}":                    true,
 		"{path: /a, data: one, defaultAcl: [" + ann + "]}, {path: /a/secret}":    true,
 		"{path: /both, data: secret, defaultAcl: [" + hidden + "]}":              true,
 		"{path: /a, data: one, defaultAcl: [" + ann + "]}, {path: /a/x}":         false,
+		"{path: /net, data: secret, defaultAcl: [" + local + "]}":                true,
+		"{path: /all, data: secret, defaultAcl: [" + ann + "]}":                  true,
+		"{path: /net, data: staging, defaultAcl: [" + ann + "]}":                 false,
 		"{path: /b, defaultAcl: [" + ann + "]}":                                  false,
 		"{path: /own, data: staging, defaultAcl: [" + ann + "]}":                 false,
 		"{path: /both, data: edit, defaultAcl: [" + local + ", " + hidden + "]}": false,
@@ -242,28 +248,24 @@ func TestImportRefusesMoreOpenNode(t *testing.T) {
 		got := run(t, o, text, "import", "-")
 		if isRefused {
 			assert.Equal(t, ExitFailed, got.code, nodes)
-			assert.Contains(t, got.err, "rename defaultAcl to acl", nodes)
+			assert.Contains(t, got.err, "add them to each defaultAcl", nodes)
 			assert.Equal(t, ExitNoNode, run(t, o, "", "stat", "/app/0").code, nodes)
 		} else {
 			assert.Zero(t, got.code, "%s: %s", nodes, got.err)
 			run(t, o, "delete /app/0\n")
 		}
 	}
-	const replaces = "{root: /app, nodes: [{path: /a, data: secret, acl: [" + local + "]}]}"
-	file := filepath.Join(t.TempDir(), "app.yaml")
-	require.NoError(t, os.WriteFile(file, []byte(replaces), 0o600))
-	got := run(t, o, "addauth digest any:one\nimport "+file+"\n")
-	assert.Zero(t, got.code, got.err)
 }
 
 func TestImportFollowsPrefixThatEndsInADigit(t *testing.T) {
 	o := startWithTree(t)
 	const text = `{root: /j, nodes: [{path: /q/host70000100004},
-		{path: /ids/1790000200000}, {path: /other/1795000000000}]}`
+		{path: /phones/host15551234567}, {path: /ids/790000200000}, {path: /ids/795000000000},
+		{path: /times/1800050000000}, {path: /offsets/00000000000052000000}]}`
 	got := run(t, o, text, "import", "-counter-steps", "150000", "-")
 	assert.Zero(t, got.code, got.err)
 	assert.Contains(t, run(t, o, "", "create", "-s", "/j/q/n").err, "/n0000100005")
-	assert.Contains(t, run(t, o, "", "create", "-s", "/j/ids/n").err, "/n0000000001")
+	assert.Contains(t, run(t, o, "", "create", "-s", "/j/ids/n").err, "/n0000000002")
 }
 
 func TestImportBelowReadOnlyParent(t *testing.T) {

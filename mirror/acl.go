@@ -6,6 +6,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -24,8 +25,25 @@ var anyone = proto.ID{Scheme: "world", ID: "anyone"}
 
 func mayRead(acl []proto.ACL, id proto.ID) bool {
 	return slices.ContainsFunc(acl, func(a proto.ACL) bool {
-		return a.Perms&proto.PermRead != 0 && (a.ID == id || a.ID == anyone)
+		return a.Perms&proto.PermRead != 0 && (a.ID == id || a.ID == anyone || containsNetwork(a.ID, id))
 	})
+}
+
+// network returns the addresses of an ip entry. The result is not valid for any other entry.
+func network(id proto.ID) netip.Prefix {
+	if id.Scheme != "ip" {
+		return netip.Prefix{}
+	}
+	if addr, err := netip.ParseAddr(id.ID); err == nil {
+		return netip.PrefixFrom(addr, addr.BitLen())
+	}
+	prefix, _ := netip.ParsePrefix(id.ID)
+	return prefix
+}
+
+func containsNetwork(outer, inner proto.ID) bool {
+	a, b := network(outer), network(inner)
+	return a.Overlaps(b) && a.Bits() <= b.Bits()
 }
 
 // hasOtherReaders reports whether acl lets someone read whom limit does not.
@@ -41,7 +59,10 @@ func isMoreOpen(acl, limit []proto.ACL) bool {
 	if client.IsMasked(acl) || client.IsMasked(limit) {
 		acl, limit = masked(acl), masked(limit)
 	}
-	return hasOtherReaders(acl, limit) && !hasOtherReaders(limit, acl)
+	isOpen := slices.ContainsFunc(acl, func(a proto.ACL) bool {
+		return a.Perms&proto.PermRead != 0 && network(a.ID).Bits() == 0 // all addresses
+	})
+	return hasOtherReaders(acl, limit) && (isOpen || !hasOtherReaders(limit, acl))
 }
 
 // masked returns an ACL as a user without ADMIN permission sees it.

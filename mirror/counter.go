@@ -43,6 +43,8 @@ const (
 	firstTime = 1_000_000_000
 	// firstID takes its place for the end of a longer number. A date with seconds is above it.
 	firstID = 100_000_000
+	// maxDigits allows a prefix to end in a port number. Longer numbers are ids or offsets.
+	maxDigits = sequenceDigits + 5
 	// counterRequests is the number of transactions in flight that advance one counter, and also
 	// the number of counters that are advanced by many steps at the same time.
 	counterRequests = 4
@@ -91,30 +93,25 @@ func (m *Mirror) recordSequential(path string) {
 
 // longNumbers has the nodes whose names end in more than ten digits, if the source has no counter.
 // Such a name is sequential if its prefix ends in a digit, but it may be a time or an id instead.
-// Then the last ten digits of it, or of a name of the same form, are nearly always high.
+// Then the last ten digits of it, or of a sibling, are nearly always high.
 type longNumbers struct {
-	nodes map[nameForm][][2]string // the absolute paths at both ends
-	isID  map[nameForm]bool
-}
-
-// nameForm is what the names from one generator have in common.
-type nameForm struct {
-	stem   string
-	digits int
+	nodes map[string][][2]string // the absolute paths at both ends, by the path without the digits
+	isID  map[string]bool
 }
 
 func (l *longNumbers) add(src, dst string) {
-	stem := strings.TrimRight(lastName(dst), "0123456789")
-	form := nameForm{stem, len(lastName(dst)) - len(stem)}
-	if form.digits <= sequenceDigits || l.isID[form] {
+	stem := strings.TrimRight(dst, "0123456789")
+	digits := dst[len(stem):]
+	isMilliseconds := len(digits) == 13 && digits[0] == '1'
+	if len(digits) <= sequenceDigits || len(digits) > maxDigits || isMilliseconds || l.isID[stem] {
 		return
 	}
 	if n, ok := sequenceNumber(dst); ok && n < firstID {
-		l.nodes[form] = append(l.nodes[form], [2]string{src, dst})
+		l.nodes[stem] = append(l.nodes[stem], [2]string{src, dst})
 		return
 	}
-	l.isID[form] = true
-	delete(l.nodes, form)
+	l.isID[stem] = true
+	delete(l.nodes, stem)
 }
 
 // recordLongNumbers records the long numbers that have not turned out to be ids.

@@ -157,7 +157,7 @@ func newMirror(o Options) *Mirror {
 		queue:        newChangeQueue(),
 		present:      map[string]struct{}{},
 		sequential:   map[parents][]int32{},
-		longNumbers:  longNumbers{map[nameForm][][2]string{}, map[nameForm]bool{}},
+		longNumbers:  longNumbers{map[string][][2]string{}, map[string]bool{}},
 		kept:         map[string]struct{}{},
 		planned:      map[string]int32{},
 		emptyIsNull:  o.Source.Etcd || o.Destination.Etcd,
