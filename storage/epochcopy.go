@@ -66,9 +66,6 @@ func (s *Store) checkEpochs() error {
 	return nil
 }
 
-// IsContinued reports whether ZooKeeper has entered an epoch in this directory since zebu last ran.
-func (s *Store) IsContinued() bool { return s.checkEpochs() == nil && s.epochs.renewed }
-
 func (s *Store) compareEpochs() error {
 	accepted, err := s.readEpochPair(acceptedEpochName)
 	if err != nil {

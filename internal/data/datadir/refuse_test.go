@@ -75,7 +75,7 @@ func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
 	assert.Empty(t, dropped(several), "after a reconfiguration")
 }
 
-func TestVotersAreStaleAfterZooKeeperHasRun(t *testing.T) {
+func TestMembersDataStaysRefusedAfterZooKeeperHasRun(t *testing.T) {
 	cfg := standaloneIn(t)
 	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
 	require.NoError(t, errors.Join(voting.Save(store, replica.Voting{LastVoters: "1 2 3"}),
@@ -84,7 +84,7 @@ func TestVotersAreStaleAfterZooKeeperHasRun(t *testing.T) {
 	for _, name := range []string{files.AcceptedEpoch, files.CurrentEpoch} {
 		require.NoError(t, os.WriteFile(filepath.Join(files.Dir(cfg.DataDir), name), []byte("2"), 0o600))
 	}
-	assert.NoError(t, startError(cfg))
+	assert.ErrorContains(t, startError(cfg), "voters 1,2,3")
 }
 
 func TestNewDirectoryNeedsNoLogVolume(t *testing.T) {
