@@ -116,7 +116,7 @@ func (im *importer) explain(err error) error {
 			"with admin permission, or edit the ACL in the file."}
 	case errors.Is(err, mirror.ErrMoreOpen):
 		return &hintedError{err, "Nothing was changed. If they may read the file's data, add them " +
-			"to each defaultAcl in the file. Otherwise remove them first, with setAcl -R."}
+			"to each defaultAcl in the file. Otherwise protect the nodes first, with setAcl -R PATH ACL."}
 	case errors.Is(err, mirror.ErrAnonymous):
 		return &hintedError{withPath(failed.Path, proto.ErrNoAuth), "More users can read this node " +
 			"than the file allows. To protect it before the write, first use addauth, as any user."}
@@ -126,7 +126,7 @@ func (im *importer) explain(err error) error {
 	case errors.Is(err, mirror.ErrCounterBehind):
 		return &hintedError{err, "New sequential nodes can fail or repeat numbers. Run the import " +
 			"again with a higher -counter-steps, and with permission to create and delete children. " +
-			"If the node has no sequential children, use -counter-steps 0."}
+			"-counter-steps 0 ignores the counters of all nodes."}
 	case errors.As(err, new(proto.ErrCode)), errors.Is(err, proto.ErrConnectionLoss):
 		return withNode(im.root, err)
 	}

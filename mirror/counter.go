@@ -102,7 +102,7 @@ type longNumbers struct {
 func (l *longNumbers) add(src, dst string) {
 	stem := strings.TrimRight(dst, "0123456789")
 	digits := dst[len(stem):]
-	isMilliseconds := len(digits) == 13 && digits[0] == '1'
+	isMilliseconds := len(digits) == 13 && digits > "13" && digits < "21" // the years 2011 to 2036
 	if len(digits) <= sequenceDigits || len(digits) > maxDigits || isMilliseconds || l.isID[stem] {
 		return
 	}
