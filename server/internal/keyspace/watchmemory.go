@@ -33,13 +33,11 @@ const (
 const (
 	// While memory is short, a stream may queue this fraction of what is left, and at least
 	// minAllowance.
-	allowanceShare, minAllowance = 64, 64 << 10
-	// It may also queue this fraction of what is left below half of fullMark, so that a few frozen
-	// clients do not make slow ones lag.
-	firstHalfShare = 4
-	// A stream whose events are at most burstTime old may queue a larger fraction. Otherwise two
-	// large writes in a row would make it lag, and a compaction would cancel its watches.
-	burstShare, burstTime = 8, proto.Millis(100)
+	allowanceShare, minAllowance = 8, 64 << 10
+	// A stream whose events are at most burstTime old gets its share even beside huge loans.
+	// Otherwise two large writes in a row would make it lag, and a compaction would cancel its
+	// watches.
+	burstTime proto.Millis = 100
 	// eventBytes is about the memory of an event and its encoding, besides keys and values.
 	eventBytes = 256
 	// maxEventBytes is about the most for an event whose large values are omitted.
@@ -101,13 +99,12 @@ func (m *watchMemory) allowance() int64 {
 	if used <= m.mark(shortMark) {
 		return math.MaxInt64
 	}
-	full := m.mark(fullMark)
-	return max(minAllowance, (full-used)/allowanceShare, (full/2-used)/firstHalfShare)
+	return max(minAllowance, (m.mark(fullMark)-used)/allowanceShare)
 }
 
 // burstAllowance is the allowance of a stream that keeps up. Huge loans alone do not take it away.
 func (m *watchMemory) burstAllowance() int64 {
-	return max(m.mark(fullMark)-m.used(), m.mark(shortMark)-m.queued.Load()) / burstShare
+	return max(m.mark(fullMark)-m.used(), m.mark(shortMark)-m.queued.Load()) / allowanceShare
 }
 
 // forPrevious returns how many bytes of previous values the next writes may read.

@@ -87,11 +87,11 @@ func TestStreamsWithTheMostUnsharedDataStopQueueingFirst(t *testing.T) {
 			time.Sleep(time.Duration(burstTime) * time.Millisecond)
 		}
 		synctest.Wait()
-		assert.Less(t, s.WatchMemory(), s.memory.mark(3))
+		assert.Less(t, s.WatchMemory(), s.memory.mark(fullMark))
 		assert.Len(t, light.waiting, puts)
 		for i := range heavy {
 			assert.Len(t, sharing[i].waiting, puts)
-			assert.InDelta(t, 3, len(heavy[i].waiting), 1)
+			assert.InDelta(t, 5, len(heavy[i].waiting), 1)
 		}
 		for _, w := range append(heavy, light, sharing[0]) {
 			requireVersions(t, w, puts)
@@ -106,7 +106,7 @@ func TestSlowStreamGetsLittleHistoryWhileMemoryIsShort(t *testing.T) {
 			for range puts {
 				s.put(t, testKey, size)
 			}
-			before := s.memory.mark(4)
+			before := s.memory.mark(fullMark) - allowanceShare*minAllowance
 			defer s.occupy(before)()
 			w := s.OpenWatches()
 			w.Create(&pb.WatchCreateRequest{Key: testKey, StartRevision: 2, PrevKv: true})
@@ -190,15 +190,15 @@ func TestBurstOfAHealthyStreamIsQueuedWhileMemoryIsShort(t *testing.T) {
 }
 
 // A slow client must not lag as soon as a few frozen ones have filled their queues.
-func TestSlowStreamQueuesMoreWhileHalfTheMemoryIsFree(t *testing.T) {
+func TestSlowStreamQueuesAnEighthOfWhatIsLeft(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
-		defer s.occupy(s.memory.mark(shortMark))()
+		defer s.occupy(s.memory.mark(3))()
 		w, size := s.openWatch(t, testKey, false), int(s.memory.mark(1)/40)
 		for range 20 {
 			s.put(t, testKey, size)
 			time.Sleep(time.Duration(burstTime) * time.Millisecond)
 		}
-		assert.InDelta(t, 13, len(w.waiting), 1)
+		assert.InDelta(t, 9, len(w.waiting), 1)
 		requireVersions(t, w, 20)
 	})
 }
