@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,10 @@ func outputTexts(outs []Output, buf []byte) []string {
 	var all []string
 	for _, o := range outs {
 		name := o.Conn.Handle.(string)
-		frames := buf[o.Start:o.End]
+		frames := slices.Clone(buf[o.Start:o.End])
+		for _, run := range o.Events {
+			frames = append(frames, run.Frames...)
+		}
 		for len(frames) > 0 {
 			d := proto.NewDecoder(frames)
 			n := d.Int32()

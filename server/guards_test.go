@@ -48,6 +48,7 @@ var guards = []struct {
 	{"a client that freezes behind a full backlog", freezeWithFullBacklog, false},
 	{"backlogs of stalled writers", stallWriters(30), true},
 	{"16 MiB of unsent events", overflowEvents, false},
+	{"the budget for unsent events", exceedEventBudget, true},
 	{"writes that wait for admission", func(g *guarded, slow *slowClient) int {
 		slow.send(largeWrites(2)...)
 		g.pipeline(g.connect(shortSession), largeWrites(12))
@@ -221,6 +222,18 @@ func overflowEvents(g *guarded, _ *slowClient) int {
 	n, err := io.Copy(io.Discard, c.Conn)
 	assert.False(g.t, zktest.IsTimeout(err), "it is still connected")
 	assert.Less(g.t, n, int64(1<<20))
+	return 0
+}
+
+// exceedEventBudget sends frozen watchers 33 MiB of events, where 32 MiB are allowed.
+func exceedEventBudget(g *guarded, slow *slowClient) int {
+	before := g.Server.Server().Connections
+	for i := range 3 {
+		g.watch(g.connect(zktest.LongSession), fmt.Sprint("/frozen", i))(11 << 20)
+	}
+	slow.receive(slowBurst)
+	time.Sleep(5 * time.Second)
+	assert.Equal(g.t, before+2, g.Server.Server().Connections, "connections")
 	return 0
 }
 

@@ -20,7 +20,7 @@ import (
 // readers.
 const applyChunk = 256
 
-// maxKeptOutput is the size up to which the loop reuses its buffer for replies and events.
+// maxKeptOutput is the size up to which the loop reuses its buffer for replies.
 const maxKeptOutput = 4 << 20
 
 // loop is the only writer of the replica. It plans requests and adds them to log batches. It
@@ -47,7 +47,7 @@ type loop struct {
 	observer  KeysObserver // may be nil
 
 	ticks         *ticks
-	out           []byte // the buffer for replies and events
+	out           []byte // the buffer for replies
 	rejectClients bool   // this server leads, and leaderServes is off
 	mismatches    int64  // the number of digest mismatches that have been reported
 }

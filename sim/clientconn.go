@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"zebu/internal/looprules"
@@ -174,6 +175,13 @@ func sendOutputs(outs []replica.Output, buf []byte) {
 		}
 		c.checkOutput(o)
 		c.send(slices.Clone(buf[o.Start:o.End]), !closes)
+		for _, run := range o.Events {
+			for rest := run.Frames; len(rest) > 0; {
+				size := 4 + binary.BigEndian.Uint32(rest)
+				c.send(slices.Clone(rest[:size]), !closes)
+				rest = rest[size:]
+			}
+		}
 		if o.Close {
 			c.close()
 		}

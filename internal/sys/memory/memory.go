@@ -35,6 +35,10 @@ func Current() Limit {
 // ForResponses returns the bytes that unsent responses of the etcd API may use, alone or together.
 func (l Limit) ForResponses() int64 { return max(minResponses, int64(l)/4&^1023) }
 
+// ForEvents returns the bytes of unsent ZooKeeper watch events above which the server closes
+// clients that have stopped reading.
+func (l Limit) ForEvents() int64 { return l.ForResponses() / 2 }
+
 // ForQueue returns the bytes of a queue whose full size helps with slow disks and links. If memory
 // is scarce, it shrinks in proportion, to at least a quarter.
 func (l Limit) ForQueue(full int64) int64 {

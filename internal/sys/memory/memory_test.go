@@ -16,6 +16,7 @@ func TestBudgets(t *testing.T) {
 		4096 * mib: {1024 * mib, 64 * mib},
 	} {
 		assert.Equal(t, want, [2]int64{limit.ForResponses(), limit.ForQueue(64 * mib)}, limit)
+		assert.Equal(t, want[0]/2, limit.ForEvents(), limit)
 	}
 }
 

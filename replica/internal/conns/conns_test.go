@@ -46,10 +46,14 @@ func newHolder(t *testing.T, opt Options) (*fixture, *Conn) {
 	return f, c
 }
 
-// emitBytes emits an output of n bytes.
+// emitBytes emits a reply or events of n bytes.
 func (f *fixture) emitBytes(o Output, n int) {
 	o.Start = len(f.buf)
-	f.buf = append(f.buf, make([]byte, n)...)
+	if o.Reply {
+		f.buf = append(f.buf, make([]byte, n)...)
+	} else {
+		o.Events = []*EventRun{{Frames: make([]byte, n)}}
+	}
 	o.End = len(f.buf)
 	f.emit(o)
 }
@@ -156,7 +160,7 @@ func TestSharedEventHasNoHeldOutput(t *testing.T) {
 	last := f.out[len(f.out)-1]
 	assert.Equal(t, []bool{false, true}, []bool{full.open, last.Conn == other}, "open")
 	want := requests.AppendEvent(nil, proto.EventNodeCreated, "/a", 1)
-	assert.Equal(t, want, f.buf[last.Start:last.End], "event")
+	assert.Equal(t, want, framesOf(last, f.buf), "event")
 }
 
 // The time under a leader that grants no leases does not count as waiting for one.

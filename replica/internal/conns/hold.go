@@ -17,7 +17,7 @@ type heldOutput struct {
 	outs []Output
 	buf  []byte // the bytes that outs refer to
 
-	eventBytes int // how many bytes of buf belong to watch events
+	eventBytes int // the size of the watch events in outs
 
 	// retried says that checkLeases has requested one more session lease for a held reply. If that
 	// lease is too old on arrival as well, the connection is closed.
@@ -32,20 +32,30 @@ func (h *heldOutput) hasReply() bool {
 func (x Exclusive) emit(o Output) {
 	c := o.Conn
 	switch {
-	case !x.keepsClients || x.MayAnswer(c, x.now),
-		o.Op == proto.OpPing && x.mayAnswerPing(c, x.now):
-		x.out = append(x.out, o)
+	case x.maySend(c), o.Op == proto.OpPing && x.mayAnswerPing(c, x.now):
+		x.pass(o)
 	case o.Close && o.Start == o.End: // a close without data tells the client nothing
 		x.dropHeld(c)
-		x.out = append(x.out, o)
+		x.pass(o)
 	case o.Close && !x.suspension.active:
 		// This reply needs no lease: after the close, the client assumes nothing about its session.
 		x.release(c)
-		x.out = append(x.out, o)
+		x.pass(o)
 	case !o.Reply && c.heldOutput != nil && c.heldOutput.eventBytes > maxHeldBytes:
 		x.Close(c)
 	default:
 		x.hold(o)
+	}
+}
+
+// maySend reports whether output for c need not be held back.
+func (x Exclusive) maySend(c *Conn) bool { return !x.keepsClients || x.MayAnswer(c, x.now) }
+
+// pass adds an output to those for the caller.
+func (x Exclusive) pass(o Output) {
+	if !x.lastOutput(o.Conn).join(&o) {
+		o.Conn.lastOutput = len(x.out)
+		x.out = append(x.out, o)
 	}
 }
 
@@ -59,13 +69,16 @@ func (x Exclusive) hold(o Output) {
 	h, start := c.heldOutput, len(c.heldOutput.buf)
 	h.buf = append(h.buf, x.buf[o.Start:o.End]...)
 	o.Start, o.End = start, len(h.buf)
-	h.outs = append(h.outs, o)
+	if n := len(h.outs); n == 0 || !h.outs[n-1].join(&o) {
+		h.outs = append(h.outs, o)
+	}
+	for _, run := range o.Events {
+		h.eventBytes += len(run.Frames)
+	}
 	// Request a session lease only for a reply. Renewing for watch events too could keep a dead
 	// client's session alive forever.
 	if o.Reply {
 		x.wantLease(c)
-	} else {
-		h.eventBytes += o.End - o.Start
 	}
 	x.leaseRequests.urgent = x.leaseRequests.urgent || c.lease.isWanted
 }
@@ -81,7 +94,7 @@ func (x Exclusive) release(c *Conn) {
 	x.buf = append(x.buf, h.buf...)
 	for _, o := range h.outs {
 		o.Start, o.End = o.Start+offset, o.End+offset
-		x.out = append(x.out, o)
+		x.pass(o)
 	}
 }
 

@@ -187,6 +187,7 @@ func (s *Set) InUseAfterStop() map[string]int64 {
 	}
 	used := s.turns.InUse()
 	used["backlogs"] = s.BacklogBytes()
+	used["watch events"] = s.sender.events.Load()
 	used["requests in flight"] = s.capacity.inflight.Load()
 	used["large requests"] = s.capacity.largeBytes.Load()
 	used["connections"] = s.capacity.addresses.inUse()

@@ -60,6 +60,7 @@ func (o *outbox) closeSending() {
 func (o *outbox) release() {
 	o.dead, o.closing, o.out, o.pendingBytes = true, true, nil, 0
 	o.shared = nil
+	o.dropSections()
 	o.drained.Broadcast()
 	o.gone.Store(true)
 	o.cancel()

@@ -8,7 +8,8 @@
 // The loop passes replies and watch events to [Set.QueueOutputs], which adds them to the outboxes,
 // and later calls [Set.Flush]. The loop never waits for a client: if a socket is full, a goroutine
 // writes the rest (outbox.go). While too much is unsent, the reader handles no requests, but keeps
-// receiving (backlog.go).
+// receiving (backlog.go). Outboxes share their unsent watch events, which have a budget
+// (events.go).
 //
 // The locks are taken in this order: the turn and the state lock of package state, Set.mu,
 // outbox.mu, the watch lock of package state, admission.mu.

@@ -15,7 +15,7 @@ const (
 	// highPriorityBytes is the size from which an outbox has high priority. So the loop cannot make
 	// events faster than the server can send them.
 	highPriorityBytes = 8 << 10
-	// manyOutputs is the number of outputs from which replies are sent before the events for other
+	// manyOutputs is the number of frames from which replies are sent before the events for other
 	// clients enter their outboxes. Filling a thousand outboxes takes 0.4 ms.
 	manyOutputs = 512
 )
@@ -80,6 +80,7 @@ type sender struct {
 	// closeTimeout is how long a client may take to accept its last replies before the connection
 	// is closed.
 	closeTimeout time.Duration
+	events       eventMemory
 
 	requests chan *outbox // for the goroutines of flushInBackground
 	idle     atomic.Int32 // how many of these wait

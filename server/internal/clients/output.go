@@ -7,15 +7,15 @@ import (
 	"zebu/replica"
 )
 
-// QueueOutputs adds replies and watch events of the replica to the outboxes. buf contains their
-// frames. Only the loop calls it, and it calls Flush afterwards.
+// QueueOutputs adds replies and watch events of the replica to the outboxes. buf contains the
+// replies. Only the loop calls it, and it calls Flush afterwards.
 //
 // The caller holds the state lock. So a client gets the reply to a read before the events of the
 // watch that it sets, and an event before it can read the newer data.
 func (s *Set) QueueOutputs(outs []replica.Output, buf []byte) {
 	now := s.env.Now()
 	var first map[*replica.Conn]bool
-	if len(outs) >= manyOutputs {
+	if hasManyFrames(outs) {
 		first = connsWithReply(outs)
 	}
 	add := func(isFirst bool) {
@@ -42,8 +42,23 @@ func (s *Set) Flush() {
 		s.toFlush.flush(s.env)
 		s.env.Metrics.ReplyTime.Observe(time.Since(start).Microseconds())
 	}
+	s.enforceEventBudget()
 	s.security.Audit.flush()
 	s.capacity.signalRoom()
+}
+
+// hasManyFrames reports whether the outputs have at least manyOutputs replies and events.
+func hasManyFrames(outs []replica.Output) bool {
+	n := 0
+	for i := 0; i < len(outs) && n < manyOutputs; i++ {
+		if outs[i].Reply {
+			n++
+		}
+		for _, run := range outs[i].Events {
+			n += int(run.Count)
+		}
+	}
+	return n >= manyOutputs
 }
 
 // connsWithReply returns the connections that get a reply. It returns nil if there are too many
@@ -95,17 +110,8 @@ func (c *conn) addOutput(o *replica.Output, buf []byte, now proto.Millis, flush 
 	if c.dead {
 		return
 	}
-	if !o.Reply && size > 0 {
-		c.env.Metrics.WatchBytes.Add(int64(size))
-		if o.Xid == proto.XidWatcherEvent {
-			c.sampleEvent(buf[o.Start:o.End])
-		}
-		c.eventBytes += size
-		if c.eventBytes > eventHighWater {
-			c.noteCause(errUnreadEvents)
-			c.cutOff()
-			return
-		}
+	if o.Events != nil {
+		c.addEvents(o.Events)
 	}
 	answer := o.Reply && o.Op != proto.OpCreateSession
 	if size > 0 {

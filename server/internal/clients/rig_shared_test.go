@@ -12,7 +12,6 @@ import (
 
 	"zebu/conf"
 	"zebu/proto"
-	"zebu/replica"
 	"zebu/server/internal/zktest"
 )
 
@@ -183,11 +182,4 @@ func TestSharedPartsCountTowardsTheLimitOfAMultiRead(t *testing.T) {
 		c.send(multiFrame(1, proto.OpMultiRead, slices.Repeat(largeReads()[:2], 100)...))
 		c.want("100 MB", "1 MARSHALLINGERROR")
 	})
-}
-
-func TestSharedPartsMoveWithTheirFrames(t *testing.T) {
-	o := outbox{out: []byte("second")}
-	o.addShared(0, new(replica.SharedParts), 0)
-	o.prepend([]byte("rest of the first"))
-	require.Equal(t, "second", string(o.out[o.shared[0].start:]))
 }

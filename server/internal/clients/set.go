@@ -56,7 +56,10 @@ type Set struct {
 
 	role       atomic.Int32 // the proto.PeerState of a member
 	usesLeases atomic.Bool
-	toFlush    flushLists // only the loop uses it
+
+	// Only the loop uses these.
+	toFlush        flushLists
+	nextEventCheck proto.Millis // see [Set.enforceEventBudget]
 
 	sessions sessionClients
 	refusals refusals

@@ -55,6 +55,15 @@ func (o *socketOutbox) add(body []byte, shared int) {
 	o.pendingBytes += 4 + len(body) - shared
 }
 
+// addEvent queues a frame as a shared watch event.
+func (o *socketOutbox) addEvent(body []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	frame := proto.AppendBuf(nil, body)
+	o.want = append(o.want, frame...)
+	o.queueEvents([]*replica.EventRun{{Frames: frame}}, len(frame))
+}
+
 func (o *socketOutbox) isSending() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -83,6 +92,9 @@ func TestOutboxSurvivesShortWrites(t *testing.T) {
 			for range g.IntN(3) {
 				body := g.Bytes(g.Near(50, busyReadBuffer-4))
 				o.add(body, g.IntN(2)*g.Near(len(body)/2, len(body))%(len(body)+1))
+				for range g.IntN(3) {
+					o.addEvent(g.Bytes(g.Near(50, maxCopiedEvents, busyReadBuffer-4, readHighWater-4)))
+				}
 			}
 		}
 		for left := 5; left >= 0; left-- {
@@ -116,6 +128,7 @@ func TestOutboxSurvivesShortWrites(t *testing.T) {
 			o.env.Wait()
 			require.False(t, o.isSending())
 			require.Zero(t, o.pendingBytes)
+			require.Zero(t, o.sender.events.Load())
 			o.want = nil
 		}
 		require.Empty(t, must.Get(io.ReadAll(o.client))(t))

@@ -90,7 +90,7 @@ func TestAWatcherThatDoesNotReadIsDisconnected(t *testing.T) {
 		}
 	}
 	require.True(t, c.Gone())
-	require.LessOrEqual(t, most, clients.EventHighWater)
+	require.LessOrEqual(t, most, clients.EventHighWater+clients.BusyReadBuffer)
 	wait.Until(t, "its watches are freed", func() bool { return s.WatchSummary().Watches == 0 && s.Server().Connections == 1 })
 	assert.Zero(t, c.UnsentBytes(), "bytes are still kept")
 	a.Must(1, proto.OpSetData, zktest.Set(path, nil))

@@ -85,12 +85,18 @@ func opName(op proto.OpCode) string {
 	return op.String()
 }
 
-// sampleEvent counts the frame of a watch event. The caller holds the state lock.
-func (c *conn) sampleEvent(frame []byte) {
-	s, ok := c.set.report.Traffic.Sample(traffic.Events, len(frame))
-	if !ok {
-		return
+// sampleEvents counts the frames of watch events. The caller holds the state lock.
+func (c *conn) sampleEvents(frames []byte) {
+	for len(frames) > 0 {
+		size := firstFrameSize(frames)
+		if s, ok := c.set.report.Traffic.Sample(traffic.Events, size); ok {
+			c.addEventSample(s, frames[:size])
+		}
+		frames = frames[size:]
 	}
+}
+
+func (c *conn) addEventSample(s traffic.Sample, frame []byte) {
 	var header proto.ReplyHeader
 	var event proto.WatcherEvent
 	d := proto.NewDecoder(frame)
