@@ -51,3 +51,11 @@ func TestMinRoundTrip(t *testing.T) {
 	pipe, _ := net.Pipe()
 	assert.Zero(t, MinRoundTrip(pipe), "without a socket")
 }
+
+func TestSendingPause(t *testing.T) {
+	assert.Greater(t, sendingPause(unix.TCPInfo{}), time.Hour, "without statistics")
+	info := unix.TCPInfo{State: unix.BPF_TCP_ESTABLISHED, Last_data_sent: 5000, Last_ack_recv: 1000}
+	assert.Equal(t, 5*time.Second, sendingPause(info), "the peer answers only probes")
+	info.Unacked = 1
+	assert.Equal(t, time.Second, sendingPause(info), "data in flight arrives")
+}

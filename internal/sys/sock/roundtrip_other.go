@@ -12,3 +12,6 @@ func kernelRoundTrip(net.Conn) time.Duration { return 0 }
 
 // BytesAcked returns 0, for the same reason.
 func BytesAcked(net.Conn) int64 { return 0 }
+
+// HasSentWithin returns false, for the same reason.
+func HasSentWithin(net.Conn, time.Duration) bool { return false }

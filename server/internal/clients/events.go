@@ -7,6 +7,7 @@ import (
 	"time"
 	"unsafe"
 
+	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -103,11 +104,10 @@ func (o *outbox) takeEvents(from *section) (frames []byte, shared []sharedReply)
 	return frames, shared
 }
 
-// hasStoppedReading reports whether many events wait for a client that accepts no output. Closing
-// one with fewer would free too little. The caller holds o.mu.
-func (o *outbox) hasStoppedReading() bool {
-	return o.eventBytes > readHighWater && !o.blockedAt.IsZero() &&
-		time.Since(o.blockedAt) >= maxBlockedTime
+// hasReadNothingFor reports whether the client has accepted no output for so long. On a slow link,
+// a write blocks for longer although the kernel keeps sending. The caller holds o.mu.
+func (o *outbox) hasReadNothingFor(d time.Duration) bool {
+	return !o.blockedAt.IsZero() && time.Since(o.blockedAt) >= d && !sock.HasSentWithin(o.raw, d)
 }
 
 // enforceEventBudget closes connections whose clients have stopped reading, until the unsent events
@@ -121,7 +121,8 @@ func (s *Set) enforceEventBudget() {
 	var stopped []*conn
 	unsent := map[*conn]int{}
 	s.each(func(c *conn) {
-		if c.hasStoppedReading() {
+		// Closing a connection with few events would free too little.
+		if c.eventBytes > readHighWater && c.hasReadNothingFor(maxBlockedTime) {
 			stopped, unsent[c] = append(stopped, c), c.eventBytes
 		}
 	})
