@@ -40,6 +40,9 @@ import (
 // If DNS reports that a member's name does not exist, its last known address is dialed only during
 // an election, or if that member is connected or asks for a connection. But if at most one member's
 // name still exists, DNS is assumed to have failed.
+//
+// A member that has moved asks for a connection from its new address. That is dialed only while the
+// name does not resolve, after the last known address, and after the check of rule 1.
 
 const (
 	// compareTimeout limits the lookups with which two configurations are compared.
@@ -63,9 +66,11 @@ func (m *Mesh) SetLooking(looking bool) { m.looking.Store(looking) }
 // server that has a leader does not search for a peer there. But DNS may be wrong, and then no
 // election must wait for it.
 func (m *Mesh) mayDialDeleted(host string) bool {
-	if m.looking.Load() {
-		return true
-	}
+	return !m.guardsAddresses() || m.looking.Load() || m.isAlive(host)
+}
+
+// isAlive reports whether a peer with this host is connected or asks for a connection.
+func (m *Mesh) isAlive(host string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.peers {

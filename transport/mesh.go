@@ -141,9 +141,11 @@ func startMesh(ctx context.Context, o MeshOptions, bindDelay time.Duration) (*Me
 		return nil, err
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	if m.guardsAddresses() {
-		o.Resolver.SetGuard(&sock.Guard{MayDialDeleted: m.mayDialDeleted, Verify: m.verifyAddress})
-	}
+	o.Resolver.SetGuard(&sock.Guard{
+		MayDialDeleted: m.mayDialDeleted,
+		IsAlive:        m.isAlive,
+		Verify:         m.verifyAddress,
+	})
 	m.SetPeers(o.Peers)
 	m.acceptor = acceptor{net: &m.opts.Net, timeout: o.HandshakeTimeout, handle: m.accepted}
 	m.acceptor.start(listeners)
@@ -210,7 +212,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 		}
 		if !slices.Equal(p.addrs, n.Addrs) {
 			if len(p.addrs) == 0 && p.conn != nil { // it has connected before it was listed
-				m.setSource(n.Addrs, p.conn)
+				p.setSource(n.Addrs, p.conn)
 			}
 			p.addrs = slices.Clone(n.Addrs)
 			p.dialAt = time.Time{}
@@ -319,16 +321,21 @@ func (m *Mesh) recordSource(id proto.ServerID, c *conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[id]; p != nil {
-		m.setSource(p.addrs, c)
+		p.setSource(p.addrs, c)
 	}
 }
 
 // setSource records the source of c for those addresses that its hello has named. The id alone
-// could be that of a server of another ensemble.
-func (m *Mesh) setSource(addrs []proto.HostPort, c *conn) {
+// could be that of a server of another ensemble. If the peer may have moved, it cancels a dial that
+// knows only the old address.
+func (p *peer) setSource(addrs []proto.HostPort, c *conn) {
 	for _, a := range addrs {
-		if slices.Contains(c.helloHosts, a.Host) {
-			m.opts.Resolver.SetSource(a.Host, c)
+		if !slices.Contains(c.helloHosts, a.Host) {
+			continue
+		}
+		mayHaveMoved := p.m.opts.Resolver.SetSource(a.Host, c)
+		if mayHaveMoved && p.dialing != nil && !p.dialingBack {
+			p.dialing()
 		}
 	}
 }

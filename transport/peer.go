@@ -257,6 +257,7 @@ func (p *peer) dial() {
 	case keep:
 		old = p.setConn(c)
 	case p.conn != nil || m.ctx.Err() != nil:
+	case p.dialRequested && ctx.Err() != nil: // the peer has moved, and is dialed there at once
 	case err != nil && fromHello && p.known:
 		p.dialAt = time.Time{} // try the configured addresses next, at once
 	default:

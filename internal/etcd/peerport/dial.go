@@ -9,7 +9,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -85,7 +87,9 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 		cluster:    p.port.cluster(),
 		wantStatus: http.StatusSwitchingProtocols,
 		dial:       p.port.DialContext,
-		resolver:   p.port.Resolver,
+	}
+	if r.dial == nil {
+		r.dial = p.port.Resolver.IdentifyingDialer(new(net.Dialer), p.port.identifier(to))
 	}
 	c, _, err := r.send(ctx, p.port.tls)
 	// Package transport logs only the first failure, which is often that the peer has not started.
@@ -95,13 +99,43 @@ func (p *Protocol) Dial(ctx context.Context, _, address string) (net.Conn, error
 	return c, err
 }
 
-// AskCluster asks a member for the description of its cluster.
-func AskCluster(ctx context.Context, t *TLS, a quorum.PeerAddr) (cluster Cluster, err error) {
-	r := request{
-		to:         proto.HostPort{Host: a.Host, Port: a.Quorum},
-		path:       clusterPath,
-		wantStatus: http.StatusOK,
+// identifier returns the check that an address leads to the member with a peer URL. The source of
+// that member's connections may be a proxy, which leads to another member, or back to this one.
+func (p *Port) identifier(to proto.HostPort) sock.VerifyFunc {
+	return func(ctx context.Context, _ string, at netip.Addr) error {
+		target := proto.HostPort{Host: at.String(), Port: to.Port}
+		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return dialTCP(ctx, network, target.String())
+		}
+		cluster, err := askCluster(ctx, p.tls, to, dial)
+		if err == nil && (cluster.ID != p.clusterID || !cluster.isDescribedBy(to)) {
+			err = sock.ErrOtherHost
+		}
+		return err
 	}
+}
+
+// isDescribedBy reports whether the description comes from the member with a peer URL.
+func (c Cluster) isDescribedBy(member proto.HostPort) bool {
+	config, err := quorum.ParseConfig(c.Config)
+	if err != nil || c.Self == nil {
+		return false
+	}
+	self := config.Member(*c.Self)
+	return self != nil && slices.ContainsFunc(self.Addrs, func(a quorum.PeerAddr) bool {
+		return a.Host == member.Host && a.Quorum == member.Port
+	})
+}
+
+// AskCluster asks a member for the description of its cluster.
+func AskCluster(ctx context.Context, t *TLS, a quorum.PeerAddr) (Cluster, error) {
+	return askCluster(ctx, t, proto.HostPort{Host: a.Host, Port: a.Quorum}, dialTCP)
+}
+
+func askCluster(
+	ctx context.Context, t *TLS, to proto.HostPort, dial sock.DialFunc,
+) (cluster Cluster, err error) {
+	r := request{to: to, path: clusterPath, wantStatus: http.StatusOK, dial: dial}
 	c, body, err := r.send(ctx, t)
 	if err != nil {
 		return cluster, err
@@ -115,18 +149,16 @@ type request struct {
 	to            proto.HostPort
 	path, cluster string
 	wantStatus    int
-	dial          func(ctx context.Context, network, address string) (net.Conn, error) // may be nil
+	dial          sock.DialFunc
+}
 
-	resolver *sock.Resolver // is used without dial; may be nil
+func dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
+	return sock.Dial(ctx, new(net.Dialer), network, address)
 }
 
 // send opens a connection and returns it with the body of the response.
 func (r request) send(ctx context.Context, t *TLS) (c net.Conn, body []byte, err error) {
-	dial := r.dial
-	if dial == nil {
-		dial = r.resolver.Dialer(new(net.Dialer))
-	}
-	raw, err := dial(ctx, "tcp", r.to.String())
+	raw, err := r.dial(ctx, "tcp", r.to.String())
 	if err != nil {
 		return nil, nil, err
 	}

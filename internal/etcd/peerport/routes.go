@@ -37,6 +37,7 @@ func AskClientURLs(
 		to:         proto.HostPort{Host: a.Host, Port: a.Quorum},
 		path:       membersPath,
 		wantStatus: http.StatusOK,
+		dial:       dialTCP,
 	}
 	c, body, err := r.send(ctx, t)
 	if err != nil {

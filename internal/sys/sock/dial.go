@@ -33,14 +33,21 @@ func (r *Resolver) Listen(
 // DialFunc is the type of [net.Dialer.DialContext].
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dialer returns [net.Dialer.DialContext] of d, with the addresses that r keeps.
-func (r *Resolver) Dialer(d *net.Dialer) DialFunc { return r.dialer(d, false) }
+// Dialer returns [net.Dialer.DialContext] of d, with the addresses that r keeps. While a name does
+// not resolve, it tries the host's source last, after the [Guard] has verified it.
+func (r *Resolver) Dialer(d *net.Dialer) DialFunc { return r.dialer(d, false, nil) }
 
 // VerifyingDialer is like Dialer, for connections that must not reach another host. It uses a last
 // known address only after the [Guard] has verified it. Otherwise it depends on a lookup.
-func (r *Resolver) VerifyingDialer(d *net.Dialer) DialFunc { return r.dialer(d, true) }
+func (r *Resolver) VerifyingDialer(d *net.Dialer) DialFunc { return r.dialer(d, true, nil) }
 
-func (r *Resolver) dialer(d *net.Dialer, verifies bool) DialFunc {
+// IdentifyingDialer is like Dialer, for a caller that can tell a host from all others. So the
+// source comes first while the name does not resolve, and last while DNS may have an old address.
+func (r *Resolver) IdentifyingDialer(d *net.Dialer, identify VerifyFunc) DialFunc {
+	return r.dialer(d, false, identify)
+}
+
+func (r *Resolver) dialer(d *net.Dialer, verifies bool, identify VerifyFunc) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, _ := net.SplitHostPort(address) // d reports a malformed address
 		addrs, stale, err := r.resolve(ctx, host)
@@ -56,10 +63,32 @@ func (r *Resolver) dialer(d *net.Dialer, verifies bool) DialFunc {
 		dial := func(ctx context.Context, a netip.Addr) (net.Conn, error) {
 			return Dial(ctx, d, network, net.JoinHostPort(a.String(), port))
 		}
-		if g := r.guard.Load(); verifies && stale && g != nil {
+		g := r.guard.Load()
+		if g == nil {
+			return dialInOrder(ctx, addrs, dial)
+		}
+		if verifies && stale {
 			return r.dialVerified(ctx, g, host, dial)
 		}
-		return dialInOrder(ctx, addrs, dial)
+		source, hasMoved := r.movedTo(g, host, addrs)
+		verify, place := identify, len(addrs)
+		switch {
+		case !hasMoved, !stale && identify == nil:
+			return dialInOrder(ctx, addrs, dial)
+		case identify == nil:
+			verify = g.Verify
+		case stale:
+			place = 0
+		}
+		addrs = slices.Insert(slices.Clone(addrs), place, source)
+		return dialInOrder(ctx, addrs, func(ctx context.Context, a netip.Addr) (net.Conn, error) {
+			if a == source {
+				if err := verify(ctx, host, a); err != nil {
+					return nil, err
+				}
+			}
+			return dial(ctx, a)
+		})
 	}
 }
 

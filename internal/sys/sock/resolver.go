@@ -80,18 +80,21 @@ func (r *Resolver) SetHosts(hosts []string) {
 	}
 }
 
-// SetSource records that a host has opened c. The source of c counts only if no lookup has given an
-// address, because it may be that of a proxy. The host may have moved, so a lookup starts too.
-func (r *Resolver) SetSource(host string, c net.Conn) {
+// SetSource records that a host has opened c, starts a lookup, and reports whether the host may
+// have moved. The source of c may also be a proxy, so it is dialed unverified only if no lookup has
+// given an address.
+func (r *Resolver) SetSource(host string, c net.Conn) (mayHaveMoved bool) {
 	if r == nil {
-		return
+		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := r.names[host]; n != nil {
 		n.source, _ = netip.ParseAddr(Source(c))
+		mayHaveMoved = n.hasOtherSource()
 		n.requestLookup()
 	}
+	return mayHaveMoved
 }
 
 // Close ends all lookups and waits for them.
@@ -106,6 +109,11 @@ func (n *name) requestLookup() {
 		n.done, n.began = make(chan struct{}), time.Now()
 		n.wake <- struct{}{}
 	}
+}
+
+// hasOtherSource reports whether the host has connected from an address that no lookup has given.
+func (n *name) hasOtherSource() bool {
+	return n.source.IsValid() && !slices.Contains(n.addrs, n.source)
 }
 
 func (n *name) lastKnown() []netip.Addr {

@@ -15,10 +15,16 @@ var ErrOtherHost = errors.New("another host may have the last known address")
 type Guard struct {
 	// MayDialDeleted allows any dial to a host whose name was deleted.
 	MayDialDeleted func(host string) bool
-	// Verify finds out whether a host is still at an address; see [Resolver.VerifyingDialer]. It
-	// returns [ErrOtherHost] if that is in doubt, and another error if nobody answers there.
-	Verify func(ctx context.Context, host string, at netip.Addr) error
+	// IsAlive reports whether a host is connected or asks for a connection. Only then is it sought
+	// at its source, because a proxy that does not respond would delay the news of a refusal.
+	IsAlive func(host string) bool
+	// Verify is called for last known addresses and sources; see [Resolver.VerifyingDialer].
+	Verify VerifyFunc
 }
+
+// VerifyFunc finds out whether a host is at an address. It returns [ErrOtherHost] if that is in
+// doubt, and another error if nobody answers there.
+type VerifyFunc func(ctx context.Context, host string, at netip.Addr) error
 
 // SetGuard sets the guard. Its functions may take a lock that is held during SetHosts.
 func (r *Resolver) SetGuard(g *Guard) {
@@ -44,10 +50,20 @@ func (r *Resolver) candidates(host string) []netip.Addr {
 	if n == nil {
 		return nil
 	}
-	if n.source.IsValid() && !slices.Contains(n.addrs, n.source) {
+	if n.hasOtherSource() {
 		return append(slices.Clip(n.addrs), n.source)
 	}
 	return n.addrs
+}
+
+// movedTo returns the source of a live host, unless it is one of addrs.
+func (r *Resolver) movedTo(g *Guard, host string, addrs []netip.Addr) (source netip.Addr, ok bool) {
+	r.mu.Lock()
+	if n := r.names[host]; n != nil {
+		source = n.source
+	}
+	r.mu.Unlock()
+	return source, source.IsValid() && !slices.Contains(addrs, source) && g.IsAlive(host)
 }
 
 // isDeleted reports whether a name does not exist. If no more than one exists, DNS has failed
