@@ -21,9 +21,9 @@ type keyRun struct {
 	fields []byte
 }
 
-// isFromIndex reports whether a request needs no values.
+// isFromIndex reports whether a request is answered without values.
 func isFromIndex(r *pb.RangeRequest) bool {
-	return r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE
+	return r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE && !isRanked(r)
 }
 
 // selectKeys is [Read.selectNext] for such a request.

@@ -60,6 +60,7 @@ func TestRangeInSteps(t *testing.T) {
 		{KeysOnly: true},
 		{KeysOnly: true, Limit: stepKeys + 2*maxNodeKeys},
 		{Limit: stepKeys + 2*maxNodeKeys},
+		{Limit: 1000, SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND},
 	} {
 		r.Key, r.RangeEnd = numberedKey(3), []byte{0}
 		want, _ := s.Range(r)

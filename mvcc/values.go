@@ -71,15 +71,24 @@ type readList struct {
 	err    error // why the list is incomplete
 }
 
-// The memory for a key that is selected, and for one that is returned, in bytes.
+// The memory for a key that is selected, for its rank, and for a key that is returned, in bytes.
 const (
 	selectedKeyBytes = 16
+	rankBytes        = 8
 	returnedKeyBytes = 112
 )
 
+// SelectedKeyBytes returns the memory for each key that a request selects, without its value.
+func SelectedKeyBytes(r *pb.RangeRequest) int64 {
+	if isRanked(r) {
+		return selectedKeyBytes + rankBytes
+	}
+	return selectedKeyBytes
+}
+
 func (l *readList) add(r *Read) {
 	l.reads = append(l.reads, r)
-	l.memory += int64(r.selected) * selectedKeyBytes
+	l.memory += int64(r.selected) * SelectedKeyBytes(r.request)
 	if n, _ := r.returned(); !filtered(r.request) {
 		l.memory += int64(n) * returnedKeyBytes
 	}
