@@ -19,6 +19,11 @@ import (
 // ZooKeeper's value.
 const padMargin = 4096
 
+// firstPrealloc is the size of the first preallocation after a start. Later ones are as large as
+// all that has been appended since then, up to [Options.PreallocBytes]. On some file systems, such
+// as tmpfs, preallocating takes as long as writing. A member would wait for that before it serves.
+const firstPrealloc = 1 << 20
+
 // preallocShare limits one preallocation to this fraction of the free space.
 const preallocShare = 16
 
@@ -47,6 +52,7 @@ type Log struct {
 	pos         int64 // offset of the next record
 	allocated   int64 // length of f, unless the disk was too full to preallocate
 	writtenUpTo int64 // f contains transactions or zeros up to this offset
+	appended    int64 // bytes in all files, since the store was opened
 	ready       bool  // Restore or Truncate has set the position in the history
 	err         error // the first error; it is permanent
 
@@ -125,6 +131,7 @@ func (l *Log) append(b *Batch) error {
 		l.index.add(indexEntry{l.name, b.txns[0].zxid, l.pos})
 	}
 	l.pos = end
+	l.appended += int64(len(records))
 	l.size.Add(int64(len(records)))
 	l.last.Store(int64(b.Last()))
 	return nil
@@ -196,9 +203,9 @@ func (l *Log) requireEmpty(name string) error {
 // file. It ignores the error if the disk or the quota has too little space for that, because there
 // may still be space for the batch. It also ignores that a file system cannot preallocate.
 func (l *Log) extend(n int64) error {
-	size := l.allocated
-	for l.opt.PreallocBytes > 0 && l.pos+n+padMargin >= size {
-		size += l.opt.PreallocBytes
+	size, step := l.allocated, min(max(l.appended, firstPrealloc), l.opt.PreallocBytes)
+	for step > 0 && l.pos+n+padMargin >= size {
+		size += step
 	}
 	if size == l.allocated {
 		return nil

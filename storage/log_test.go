@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/dev/must"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 )
@@ -58,13 +59,40 @@ func TestLogFileSize(t *testing.T) {
 		require.NoError(t, err)
 		return st.Size()
 	}
-	if want := int64(16 + 64<<20); size() != want {
+	if want := int64(16 + 1<<20); size() != want {
 		t.Errorf("size %d, want %d", size(), want)
 	}
 	s.Log().Roll()
 	if want := trailerOffset(s.Log().pos) + trailerSize; size() != want {
 		t.Errorf("size %d after Roll, want %d", size(), want)
 	}
+}
+
+// The first batch after a start must not wait for a large preallocation. A busy log gets the whole
+// size, also in a new file.
+func TestPreallocationGrowsWithTheLog(t *testing.T) {
+	const mib = 1 << 20
+	opt := DefaultOptions(t.TempDir())
+	opt.PreallocBytes, opt.NoSync, opt.TrustEmpty = 3*mib, true, true
+	s, _, _, _ := restore(t, opt)
+	last := proto.Zxid(0)
+	appendAndMeasure := func() int64 {
+		last++
+		require.NoError(t, s.Log().Append(batchOf(last, last, mib/10)))
+		return must.Get(os.Stat(s.Log().name))(t).Size() / mib
+	}
+	var sizes []int64
+	for range 45 {
+		sizes = append(sizes, appendAndMeasure())
+	}
+	assert.Equal(t, []int64{1, 2, 3, 6}, slices.Compact(sizes), "MiB")
+	s.Log().Roll()
+	assert.EqualValues(t, 3, appendAndMeasure(), "MiB in the next file")
+
+	require.NoError(t, s.Close())
+	s, _, log, _ := restore(t, opt)
+	assert.Equal(t, zxids(1, last), log.zxids)
+	assert.EqualValues(t, 1, appendAndMeasure(), "MiB after a restart")
 }
 
 func TestBatchLargerThanThePreallocation(t *testing.T) {
