@@ -79,7 +79,7 @@ var answers = map[string][]answer{
 	"One fault, as clients see it": {
 		{
 			"etcd API, `new-ip`: time until the member serves again (s)",
-			"`new-ip`: a member serves again after its new address resolves (s)",
+			"`new-ip`: a member serves again after a restart with a new address (s)",
 		},
 		{
 			"etcd API, `new-ip`: time without writes (s)",
@@ -111,8 +111,8 @@ var answers = map[string][]answer{
 		},
 	},
 	"One huge request": {{
-		"the same, with the previous values, response time (s)",
-		"a deletion that returns a million keys succeeds in zebu, or fails in etcd (s)",
+		"delete with the previous values, 200,000 keys, response time (s)",
+		"an etcd deletion that returns 200,000 keys (s)",
 	}},
 	"Many slow readers": {
 		{"a range of 100 keys (MB)", "500 slow clients that read an etcd range of 1 MB (MB)"},

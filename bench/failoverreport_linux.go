@@ -18,7 +18,7 @@ var failoverTables = []struct {
 	{failover.Gap, "Time without writes",
 		"The longest time in which no member acknowledged a write.", true},
 	{failover.Rejoin, "Time until the member serves again",
-		"From the end of the fault; for `catch-up`, from the member's start.", true},
+		"From the end of the fault; for `catch-up` and `new-ip`, from the member's start.", true},
 	{failover.Failed, "Failed requests",
 		"Of all three applications.", false},
 	{failover.Elections, "Elections",

@@ -21,17 +21,19 @@ import (
 type hugeRequest struct {
 	name    string
 	title   string
+	keys    int // unless --keys is given
 	etcdAPI bool
 	// prepare creates n keys or nodes, and returns the function that sends the request.
 	prepare func(ctx context.Context, h *hugeRun) (send func() error, err error)
 }
 
 var hugeRequests = []hugeRequest{
-	{"delete", "delete of a range", true, prepareDelete()},
-	{"previous", "the same, with the previous values", true, prepareDelete(clientv3.WithPrevKV())},
-	{"watched", "the same, but a watch asks for these", true, prepareWatchedDelete},
-	{"revoke", "revocation of a lease", true, prepareRevoke},
-	{"close", "end of a session with ephemeral nodes", false, prepareClose},
+	{"delete", "delete of a range", 1e6, true, prepareDelete()},
+	// The results publish this one. etcd must succeed too, and times out with a million keys.
+	{"previous", "delete with the previous values", 200e3, true, prepareDelete(clientv3.WithPrevKV())},
+	{"watched", "delete whose previous values a watch asks for", 1e6, true, prepareWatchedDelete},
+	{"revoke", "revocation of a lease", 1e6, true, prepareRevoke},
+	{"close", "end of a session with ephemeral nodes", 1e6, false, prepareClose},
 }
 
 const hugePrefix = "/registry/events/default/"
@@ -58,7 +60,8 @@ func hugeRequestCommand() *cobra.Command {
 	b.addTo(cmd)
 	cmd.Flags().StringSliceVar(&b.only, "only", nil,
 		"requests to send: delete previous watched revoke close (default all)")
-	cmd.Flags().IntVar(&b.n, "keys", 1_000_000, "number of keys or nodes that a request deletes")
+	cmd.Flags().IntVar(&b.n, "keys", 0,
+		"number of keys or nodes that a request deletes (default a million; previous: 200,000)")
 	cmd.Flags().DurationVar(&b.session, "session", 20*time.Second,
 		"session timeout of the other clients; a follower keeps them for a quarter of it")
 	cmd.Flags().BoolVar(&b.withoutPeer, "without-peer", false, "measure only zebu")
@@ -67,7 +70,7 @@ func hugeRequestCommand() *cobra.Command {
 	return cmd
 }
 
-const hugeRequestMethod = `Each request deletes %s keys or nodes on three new servers. Each member has another client,
+const hugeRequestMethod = `Each request deletes keys or nodes on three new servers. Each member has another client,
 with a session or lease of %v. It starts a read or a write every %v, until %v after the
 response; requests still open then count as failed. Cells show zebu, then the peer.
 
@@ -92,6 +95,8 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		r.keys = cmp.Or(b.n, r.keys)
+		r.title += ", " + formatCount(r.keys) + " keys"
 		peer := columnOf(systems[len(systems)-1].name)
 		summary = append(summary, ratioTable(columnOf("zebu"), peer,
 			[]row{{r.title + ", response time", "s", lastOf(r.name)}}))
@@ -104,7 +109,7 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 			if o.err != nil {
 				fmt.Fprintf(&failures, "- %s, `%s`: %v\n", in.name, r.name, o.err)
 			}
-			if o.err == nil || in.name != "zebu" { // zebu's failure must not pass for a result
+			if o.err == nil { // the time until a failure is no result
 				in.record(r.name, o.took.Seconds())
 			}
 			row = append(row, o)
@@ -120,7 +125,7 @@ func (b *hugeRequestBench) measure(ctx context.Context) error {
 		trials:  trials,
 		summary: summary,
 		body: []block{
-			prose(hugeRequestMethod, formatCount(b.n), b.session, quietInterval, hugeAftermath),
+			prose(hugeRequestMethod, b.session, quietInterval, hugeAftermath),
 			written(&table),
 			prose("\n"),
 			written(&failures),
@@ -156,7 +161,7 @@ func (b *hugeRequestBench) send(
 ) (o hugeOutcome, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h := &hugeRun{n: b.n, session: b.session}
+	h := &hugeRun{n: r.keys, session: b.session}
 	h.cluster, err = in.startCluster(ctx, clusterOptions{etcdAPI: r.etcdAPI, profiled: true})
 	if err != nil {
 		return o, err

@@ -251,7 +251,8 @@ func (r *run) longPartition() {
 	time.Sleep(125 * time.Second)
 }
 
-// newAddresses replaces the machines as Kubernetes replaces pods. The old address falls silent.
+// newAddresses replaces the machines as Kubernetes replaces pods. The old address falls silent. The
+// time until a member serves counts from its start, and so includes any wait for its name.
 func (r *run) newAddresses() {
 	for _, m := range r.members {
 		r.network.Unplug(m.id)
@@ -260,10 +261,14 @@ func (r *run) newAddresses() {
 		m.addr += "0"
 		r.network.SetAddr(m.id, m.addr)
 		m.start()
-		time.Sleep(10 * time.Second)
-		r.names.set(m.host, m.addr)
-		m.start() // as a supervisor does
+		var publishing sync.WaitGroup
+		publishing.Go(func() {
+			time.Sleep(10 * time.Second)
+			r.names.set(m.host, m.addr)
+			m.start() // as a supervisor does
+		})
 		r.awaitRejoin()
+		publishing.Wait()
 		time.Sleep(calm)
 	}
 }
