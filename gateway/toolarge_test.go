@@ -22,7 +22,7 @@ func TestRefusedResponseIsAnEvent(t *testing.T) {
 	const whole = "it needs 3 MiB, and responses may use 1 MiB. " +
 		"Raise the memory limit to at least 14 MiB (GOMEMLIMIT=12MiB)"
 	filtered := prefixOf("k")
-	filtered.MinModRevision = 1
+	filtered.MinModRevision, filtered.SortTarget = 1, pb.RangeRequest_VALUE // of unknown size
 	deletion := &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}
 	for want, call := range map[string]func(*testing.T, *server, pb.KVClient){
 		"Range k up to l from local was refused: " + whole: func(t *testing.T, _ *server, kv pb.KVClient) {
