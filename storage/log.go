@@ -19,10 +19,10 @@ import (
 // ZooKeeper's value.
 const padMargin = 4096
 
-// firstPrealloc is the size of the first preallocation after a start. Later ones are as large as
-// all that has been appended since then, up to [Options.PreallocBytes]. On some file systems, such
-// as tmpfs, preallocating takes as long as writing. A member would wait for that before it serves.
-const firstPrealloc = 1 << 20
+// firstPrealloc limits preallocations until this much has been appended after a start. On tmpfs,
+// their time grows with their size, and a member would wait for it before it serves. The limit must
+// end early, because a large preallocation that fails reveals a [Quota] while batches still fit.
+const firstPrealloc = 4 << 20
 
 // preallocShare limits one preallocation to this fraction of the free space.
 const preallocShare = 16
@@ -203,17 +203,18 @@ func (l *Log) requireEmpty(name string) error {
 // file. It ignores the error if the disk or the quota has too little space for that, because there
 // may still be space for the batch. It also ignores that a file system cannot preallocate.
 func (l *Log) extend(n int64) error {
-	size, step := l.allocated, min(max(l.appended, firstPrealloc), l.opt.PreallocBytes)
-	for step > 0 && l.pos+n+padMargin >= size {
-		size += step
-	}
-	if size == l.allocated {
+	needed, step := l.pos+n+padMargin, l.opt.PreallocBytes
+	if step <= 0 || needed < l.allocated {
 		return nil
 	}
+	if l.appended < firstPrealloc {
+		step = min(step, firstPrealloc)
+	}
+	size := fileHeaderSize + ((needed-fileHeaderSize)/step+1)*step
 	if l.isOnDisk {
 		// Preallocation must not take the space that a snapshot or the etcd keys need.
 		if free := vfs.FreeBytes(l.dir); free >= 0 {
-			size = min(size, l.pos+n+padMargin+free/preallocShare)
+			size = min(size, needed+free/preallocShare)
 		}
 	}
 	size, err := l.preallocate(size, n)

@@ -59,7 +59,7 @@ func TestLogFileSize(t *testing.T) {
 		require.NoError(t, err)
 		return st.Size()
 	}
-	if want := int64(16 + 1<<20); size() != want {
+	if want := int64(16 + 4<<20); size() != want {
 		t.Errorf("size %d, want %d", size(), want)
 	}
 	s.Log().Roll()
@@ -70,29 +70,29 @@ func TestLogFileSize(t *testing.T) {
 
 // The first batch after a start must not wait for a large preallocation. A busy log gets the whole
 // size, also in a new file.
-func TestPreallocationGrowsWithTheLog(t *testing.T) {
+func TestFirstPreallocationsAreSmall(t *testing.T) {
 	const mib = 1 << 20
 	opt := DefaultOptions(t.TempDir())
-	opt.PreallocBytes, opt.NoSync, opt.TrustEmpty = 3*mib, true, true
+	opt.PreallocBytes, opt.NoSync, opt.TrustEmpty = 10*mib, true, true
 	s, _, _, _ := restore(t, opt)
 	last := proto.Zxid(0)
 	appendAndMeasure := func() int64 {
 		last++
-		require.NoError(t, s.Log().Append(batchOf(last, last, mib/10)))
+		require.NoError(t, s.Log().Append(batchOf(last, last, mib/2-1000)))
 		return must.Get(os.Stat(s.Log().name))(t).Size() / mib
 	}
 	var sizes []int64
-	for range 45 {
+	for range 22 {
 		sizes = append(sizes, appendAndMeasure())
 	}
-	assert.Equal(t, []int64{1, 2, 3, 6}, slices.Compact(sizes), "MiB")
+	assert.Equal(t, []int64{4, 8, 10, 20}, slices.Compact(sizes), "MiB")
 	s.Log().Roll()
-	assert.EqualValues(t, 3, appendAndMeasure(), "MiB in the next file")
+	assert.EqualValues(t, 10, appendAndMeasure(), "MiB in the next file")
 
 	require.NoError(t, s.Close())
 	s, _, log, _ := restore(t, opt)
 	assert.Equal(t, zxids(1, last), log.zxids)
-	assert.EqualValues(t, 1, appendAndMeasure(), "MiB after a restart")
+	assert.EqualValues(t, 4, appendAndMeasure(), "MiB after a restart")
 }
 
 func TestBatchLargerThanThePreallocation(t *testing.T) {
