@@ -101,3 +101,14 @@ func TestRankedResponseAsksForItsMemory(t *testing.T) {
 	require.NoError(t, values.Fill(func(size int) error { reserved += size; return nil }))
 	assert.InDelta(t, result.Response.(*pb.TxnResponse).Size(), reserved, 100, "bytes")
 }
+
+// A filtered range takes memory and time for all its keys, even if it rejects them.
+func TestTransactionCountsRejectedKeys(t *testing.T) {
+	s := storeWithValues(t, Options{MaxResponse: 20_000}, 100, 0)
+	txn := writeAndGet(slices.Repeat([]pb.RangeRequest{{MinModRevision: 1000}}, 100)...)
+	_, values, err := s.StartApply(s.Applied()+1, encode(t, txn))
+	require.NoError(t, err)
+	defer values.Close()
+	assert.Len(t, values.reads, 20_000/(100*24)+1)
+	require.ErrorIs(t, values.Fill(unlimited), errTooManyKeys)
+}

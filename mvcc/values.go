@@ -88,7 +88,8 @@ func SelectedKeyBytes(r *pb.RangeRequest) int64 {
 
 func (l *readList) add(r *Read) {
 	l.reads = append(l.reads, r)
-	l.memory += int64(r.selected) * SelectedKeyBytes(r.request)
+	// A read also has room for the keys that its filter has rejected.
+	l.memory += int64(max(r.selected, r.wanted)) * SelectedKeyBytes(r.request)
 	if n, _ := r.returned(); !filtered(r.request) {
 		l.memory += int64(n) * returnedKeyBytes
 	}
