@@ -10,9 +10,12 @@ import (
 // Allocate reserves disk space for the first n bytes of a file, which must be at least that long.
 // It does not change the contents. If the file system does not support this, Allocate does nothing,
 // and the space is allocated when the data is written.
-func Allocate(f *os.File, n int64) error {
+func Allocate(f *os.File, n int64) error { return allocateRange(f, 0, n) }
+
+// allocateRange is Allocate for the bytes from start to end.
+func allocateRange(f *os.File, start, end int64) error {
 	err := retry(func() error {
-		return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, n)
+		return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, start, end-start)
 	})
 	unsupported := errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS)
 	if unsupported || errors.Is(err, unix.EINVAL) {

@@ -60,17 +60,18 @@ func (r *Reserve) Resize(dir string, size int64) error {
 
 // grow allocates the first size bytes of the file, and checks that they take space.
 func (r *Reserve) grow(size int64) error {
-	allocate := r.Allocate
-	if allocate == nil {
-		allocate = Allocate
+	allocate := allocateRange // tmpfs takes time even for pages that the file already has
+	if r.Allocate != nil {
+		allocate = func(f *os.File, _, end int64) error { return r.Allocate(f, end) }
 	}
 	// Btrfs frees an extent only as a whole. With one for each step, a smaller reserve keeps at
 	// most an eighth more than its size.
-	for end := r.size; end < size; {
-		end = min(size, end+max(end/8, 1<<20))
-		if err := allocate(r.file, end); err != nil {
+	for start := r.size; start < size; {
+		end := min(size, start+max(start/8, 1<<20))
+		if err := allocate(r.file, start, end); err != nil {
 			return err
 		}
+		start = end
 	}
 	info, err := r.file.Stat()
 	if err == nil && allocated(info) < size/2 {

@@ -50,3 +50,16 @@ func TestReserveGrowsInSteps(t *testing.T) {
 	require.NoError(t, r.Resize(t.TempDir(), 20<<20))
 	require.EqualValues(t, 20<<20, allocated)
 }
+
+// Each step allocates only its own part of the file.
+func TestReserveHasNoHoles(t *testing.T) {
+	var r Reserve
+	defer r.Release()
+	dir := t.TempDir()
+	for _, size := range []int64{3 << 20, 1<<20 + 1, 12 << 20} {
+		require.NoError(t, r.Resize(dir, size))
+		info, err := r.file.Stat()
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, allocated(info), size)
+	}
+}
