@@ -56,7 +56,7 @@ type reply struct {
 
 // Start runs a Chromium until [Browser.Close]. The error is a [*peers.Missing] if this machine has
 // none.
-func Start(ctx context.Context) (*Browser, error) {
+func Start(ctx context.Context, options ...Option) (*Browser, error) {
 	program, err := find()
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func Start(ctx context.Context) (*Browser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start Chromium: %w", err)
 	}
-	b, err := start(ctx, program, profile)
+	b, err := start(ctx, program, profile, options)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start Chromium: %w", err), os.RemoveAll(profile))
 	}
@@ -84,15 +84,20 @@ func find() (string, error) {
 	}
 }
 
-func start(ctx context.Context, program, profile string) (*Browser, error) {
+func start(ctx context.Context, program, profile string, options []Option) (*Browser, error) {
 	// Chromium reads commands from descriptor 3 and answers on 4. Its sandbox needs privileges that
 	// CI machines lack. It is not needed: the pages are ours, and no host name is resolved.
 	cmd := exec.CommandContext(ctx, program, "--headless", "--no-sandbox", "--disable-gpu",
 		"--disable-dev-shm-usage",
-		"--no-first-run", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		"--no-first-run", resolverFlag+"MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 		"--disable-background-networking", "--disable-component-update", "--disable-extensions",
 		"--force-device-scale-factor=1", "--hide-scrollbars", "--user-data-dir="+profile,
 		"--remote-debugging-pipe", "about:blank")
+	for _, apply := range options {
+		if err := apply(cmd, profile); err != nil {
+			return nil, err
+		}
+	}
 	theirIn, ourOut, err := os.Pipe()
 	if err != nil {
 		return nil, err

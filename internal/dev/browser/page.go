@@ -13,6 +13,7 @@ import (
 // Page is a tab.
 type Page struct {
 	b       *Browser
+	target  string
 	session string
 	pressed bool // the left mouse button is down
 
@@ -33,7 +34,12 @@ func (b *Browser) Open(url string, width, height int) (*Page, error) {
 	if err := b.call("", "Target.attachToTarget", attach, &attached); err != nil {
 		return nil, err
 	}
-	p := &Page{b: b, session: attached.SessionID, loads: map[string]chan struct{}{}}
+	p := &Page{
+		b:       b,
+		target:  target.TargetID,
+		session: attached.SessionID,
+		loads:   map[string]chan struct{}{},
+	}
 	b.mu.Lock()
 	b.pages[p.session] = p
 	b.mu.Unlock()
@@ -72,6 +78,11 @@ func (b *Browser) Open(url string, width, height int) (*Page, error) {
 		return nil, fmt.Errorf("open %s: not loaded within %v", url, defaultTimeout)
 	}
 	return p, nil
+}
+
+// Close closes the tab.
+func (p *Page) Close() error {
+	return p.b.call("", "Target.closeTarget", map[string]any{"targetId": p.target}, nil)
 }
 
 // loaded returns the channel for the load event of one document. The event of the tab's initial
@@ -243,7 +254,7 @@ func (p *Page) Key(key string) error {
 		down["text"] = "\r"
 	}
 	// The browser's own reactions to these keys depend on their codes.
-	if code, ok := map[string]int{"Tab": 9, "Enter": 13}[key]; ok {
+	if code, ok := map[string]int{"Tab": 9, "Enter": 13, "Escape": 27}[key]; ok {
 		down["windowsVirtualKeyCode"] = code
 	}
 	if err := p.call("Input.dispatchKeyEvent", down, nil); err != nil {

@@ -11,10 +11,10 @@ import (
 
 // ForTest runs Chromium until the test ends. If Chromium is missing, the test is skipped, or fails
 // if CI is set.
-func ForTest(t *testing.T) *Browser {
+func ForTest(t *testing.T, options ...Option) *Browser {
 	t.Helper()
 	// The test's context ends before the cleanup, and would kill Chromium while it closes.
-	b, err := Start(context.WithoutCancel(t.Context()))
+	b, err := Start(context.WithoutCancel(t.Context()), options...)
 	var missing *peers.Missing
 	if errors.As(err, &missing) && os.Getenv("CI") == "" {
 		t.Skip(err)
