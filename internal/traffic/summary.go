@@ -237,7 +237,9 @@ func describe(g *group, order Order) Row {
 	}
 	clients := groupBy(g.flows, byClient)
 	if k, ok := clients.dominant(order); ok && k.client.Addr().IsValid() {
-		row.Client = k.client.String()
+		if k.client.Port() != 0 { // otherwise the flows have no single connection
+			row.Client = k.client.String()
+		}
 		for _, f := range clients[k].flows {
 			if f.Session != 0 {
 				row.Session = fmt.Sprintf("%#x", uint64(f.Session))
