@@ -8,15 +8,14 @@ import (
 	"strings"
 
 	"zebu/internal/data/timetravel"
-	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/znode"
 )
 
 // Saved is an earlier state of a cluster, of which a part is restored.
 type Saved struct {
-	Tree *znode.Tree // for a destination of ZooKeeper's API
-	Keys *mvcc.Store // for a destination of etcd's
+	Tree *znode.Tree          // for a destination of ZooKeeper's API
+	Keys timetravel.KeyReader // for a destination of etcd's
 	// Deleted, if set, is restored instead of the whole subtree.
 	Deleted *timetravel.Deleted
 	// Overwrite gives existing nodes the saved data and ACLs. Otherwise they stay as they are.
@@ -80,6 +79,14 @@ func (s *Saved) znode(abs string, withChildren bool) *timetravel.Znode {
 		}
 	}
 	return n
+}
+
+// ACL returns the ACL with which a restore creates a znode, or nil if it is not saved.
+func (s *Saved) ACL(abs string) []proto.ACL {
+	if n := s.znode(abs, false); n != nil {
+		return n.ACL
+	}
+	return nil
 }
 
 func (m *Mirror) isUndo() bool { return m.saved != nil && m.saved.Deleted != nil }

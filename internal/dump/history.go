@@ -72,7 +72,7 @@ func (h *History) newReader(ctx context.Context) (r *historyReader, err error) {
 		sessions:   map[proto.SessionID]*sessionInfo{},
 		runs:       map[author]deletionRun{},
 	}
-	if r.clients, err = readAuditLogs(ctx, h.AuditFiles, r.keyScope.names); err != nil {
+	if err := r.clients.readAuditLogs(ctx, h.AuditFiles, r.keyScope.names); err != nil {
 		return nil, err
 	}
 	r.clients.addSources(ctx, h.Clients)
@@ -97,6 +97,7 @@ type historyReader struct {
 	ephemerals map[proto.SessionID]map[uint64]string
 	owners     map[uint64]proto.SessionID
 	keys       keyHistory
+	revision   int64      // the last one of the key space whose changes are known
 	servers    quorum.Set // all that are known to have been members
 	inSnapshot *Change    // the selected znode in the snapshot of the run, or nil
 
@@ -308,9 +309,9 @@ func (r *historyReader) extendRun(hdr *proto.TxnHeader, c *change) deletionRun {
 	if c.Type == "delete" {
 		run.root = r.commonAncestor(run.root, c.name)
 	} else if run.count > 0 {
-		run.root = commonPrefix(strings.TrimSuffix(run.root, "*"), c.name) + "*"
-	} else if strings.HasSuffix(c.name, "*") {
-		run.root += "*"
+		run.root = KeyRoot(run.root, c.name)
+	} else if c.span == "" {
+		run.root = KeyRoot("", run.root)
 	}
 	run.last, run.through, run.dir = c.Time, hdr.Zxid, strings.Clone(dir)
 	if c.Kind == "ephemeral" {
@@ -333,10 +334,15 @@ func (r *historyReader) commonAncestor(root, name string) string {
 	return root
 }
 
-func commonPrefix(root, key string) string {
-	n := 0
-	for n < min(len(root), len(key)) && root[n] == key[n] {
+// KeyRoot returns the path of a [timetravel.Selection] that has a key and all keys of root, which
+// is an earlier result or "".
+func KeyRoot(root, key string) string {
+	if root == "" && !strings.HasSuffix(key, "*") {
+		return key
+	}
+	prefix, n := strings.TrimSuffix(cmp.Or(root, key+"*"), "*"), 0
+	for n < min(len(prefix), len(key)) && prefix[n] == key[n] {
 		n++
 	}
-	return root[:n]
+	return prefix[:n] + "*"
 }

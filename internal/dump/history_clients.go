@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -41,6 +42,7 @@ func (c *clientInfo) merge(other *clientInfo) *clientInfo {
 type clientFinder struct {
 	sessions map[proto.SessionID]*clientInfo
 	calls    []etcdCall // sorted by time
+	own      *OwnAudit  // set if a server reads its own audit log
 
 	writers     map[string][]incident.Entry // by session, sorted by time
 	unread      []func() ([]incident.Entry, []string)
@@ -137,7 +139,7 @@ func (f *clientFinder) find(c *change) (found *clientInfo) {
 	if c.Session != nil {
 		return f.findWriter(c.Session, c.Time)
 	}
-	if !c.isRequest {
+	if !c.isRequest || (f.own != nil && !f.own.covers(c)) {
 		return nil
 	}
 	first, _ := slices.BinarySearchFunc(f.calls, c.Time.Add(-maxAuditDelay),
@@ -162,22 +164,23 @@ const maxAuditLine = 64 << 20
 
 // readAuditLogs reads audit files, or logs of servers with audit lines. Of the etcd API, it keeps
 // only the calls that concern a set of keys.
-func readAuditLogs(
+func (f *clientFinder) readAuditLogs(
 	ctx context.Context, files []string, keys timetravel.Names,
-) (clientFinder, error) {
-	f := clientFinder{sessions: map[proto.SessionID]*clientInfo{}}
+) error {
+	f.sessions = map[proto.SessionID]*clientInfo{}
 	var escaped timetravel.Names
 	for _, r := range keys {
 		escaped = append(escaped,
 			timetravel.Range{Key: terminal.Line(r.Key), End: terminal.Line(r.End)})
 	}
+	var problems error
 	for _, name := range files {
 		if err := f.read(ctx, name, escaped); err != nil {
-			return f, fmt.Errorf("audit log: %w", err)
+			problems = errors.Join(problems, fmt.Errorf("audit log: %w", err))
 		}
 	}
 	slices.SortFunc(f.calls, func(a, b etcdCall) int { return a.time.Compare(b.time) })
-	return f, nil
+	return problems
 }
 
 func (f *clientFinder) read(ctx context.Context, name string, keys timetravel.Names) error {
@@ -189,6 +192,9 @@ func (f *clientFinder) read(ctx context.Context, name string, keys timetravel.Na
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, maxAuditLine)
 	for lines.Scan() && ctx.Err() == nil {
+		if f.own != nil && !f.own.wants(lines.Bytes()) {
+			continue
+		}
 		if at, fields := parseAuditLine(lines.Text()); fields["ip"] != "" {
 			f.add(at, fields, keys)
 		}
@@ -224,6 +230,9 @@ func (f *clientFinder) add(at time.Time, fields map[string]string, keys timetrav
 	}
 	if wanted && fields["result"] == "success" {
 		f.calls = append(f.calls, call)
+	}
+	if f.own != nil && len(f.calls) > maxOwnCalls {
+		f.calls = f.calls[1:]
 	}
 }
 

@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,7 +18,29 @@ type Search struct {
 	Only    timetravel.Selection
 	Etcd    bool
 	Clients []ClientSource
+	Audit   *OwnAudit // may be nil
 	Found   func(*Change)
+}
+
+// OwnAudit is the audit log of the server that searches. It identifies the clients that have
+// deleted etcd keys through that server.
+type OwnAudit struct {
+	Files  []string       // oldest first
+	Server proto.ServerID // 0 for a standalone server
+	Pace   func()         // is called for each line, and may wait
+}
+
+// maxOwnCalls is the number of recent calls that a server keeps of its audit log.
+const maxOwnCalls = 20_000
+
+func (a *OwnAudit) wants(line []byte) bool {
+	a.Pace()
+	return bytes.Contains(line, []byte("operation=etcdDeleteRange"))
+}
+
+// covers reports whether the server has received the request of a change.
+func (a *OwnAudit) covers(c *change) bool {
+	return a.Server == 0 || (c.Server != nil && *c.Server == a.Server)
 }
 
 // Change is a change that a [Search] has found.
@@ -49,6 +72,8 @@ type Change struct {
 type Coverage struct {
 	From  time.Time // of the first transaction; zero if there is none
 	Notes []string
+	// Revision is the last revision of the key space up to which the logs show all effects.
+	Revision int64
 }
 
 // Run reads a source.
@@ -59,9 +84,14 @@ func (s *Search) Run(ctx context.Context, source timetravel.Source) (Coverage, e
 		return Coverage{}, err
 	}
 	r := &searchReader{historyReader: base, search: s}
-	r.emit, r.inServer = r.pass, true
+	r.emit, r.inServer, r.clients.own = r.pass, true, s.Audit
+	if s.Audit != nil {
+		if err := r.clients.readAuditLogs(ctx, s.Audit.Files, r.keyScope.names); err != nil {
+			r.summary.Notes = append(r.summary.Notes, "Clients may be missing: "+err.Error())
+		}
+	}
 	err = source.Read(ctx, r)
-	return Coverage{r.summary.From, append(r.summary.Notes, r.clients.notes()...)},
+	return Coverage{r.summary.From, append(r.summary.Notes, r.clients.notes()...), r.revision},
 		errors.Join(err, r.keys.close())
 }
 

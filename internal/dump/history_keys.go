@@ -92,6 +92,7 @@ func (r *historyReader) applyToKeys(
 		changes, err = r.keyChanges(rec)
 		return changes, errors.Join(err, k.close())
 	}
+	r.revision = max(r.revision, result.Revision)
 	for _, e := range result.Events {
 		c := common
 		c.Type, c.Revision, c.name = etcdDelete, result.Revision, string(e.Kv.Key)

@@ -12,6 +12,8 @@ type Selection struct {
 	// Path is a path or a key. If it ends with "*", it stands for all that begin with the text
 	// before that. "" selects all.
 	Path string
+	// Literal makes a "*" at the end of Path a part of the name.
+	Literal bool
 	// Below adds all that begin with Path and a slash. Path may end with that slash.
 	Below bool
 	// Chroot is the znode to which Path is relative, or "". It does not apply to etcd keys.
@@ -62,8 +64,10 @@ type Names []Range
 func (s Selection) Names() Names {
 	prefix, star := strings.CutSuffix(s.Path, "*")
 	switch {
-	case star, s.Path == "", s.Below && strings.HasSuffix(s.Path, "/"):
+	case star && !s.Literal:
 		return Names{prefixRange(prefix)}
+	case s.Path == "", s.Below && strings.HasSuffix(s.Path, "/"):
+		return Names{prefixRange(s.Path)}
 	case s.Below:
 		return Names{EtcdRange(s.Path, ""), prefixRange(s.Path + "/")}
 	}

@@ -22,6 +22,7 @@ import (
 type Undo struct {
 	Before, Through proto.Zxid // the range excludes Before
 	Path            string     // as in a [Selection] with Below
+	Literal         bool       // as in a [Selection]
 	Etcd            bool
 	Ephemerals      bool // include ephemeral znodes
 }
@@ -71,8 +72,16 @@ type DeletedKey struct {
 	loaded   *mvccpb.KeyValue
 }
 
-// Read returns the key from the store of its [State].
-func (k *DeletedKey) Read(store *mvcc.Store, name string) (*mvccpb.KeyValue, error) {
+// KeyReader reads etcd keys, also at earlier revisions.
+type KeyReader interface {
+	Range(*pb.RangeRequest) (*pb.RangeResponse, error)
+}
+
+// DeletedAt returns a key that a revision has deleted.
+func DeletedAt(revision int64) *DeletedKey { return &DeletedKey{revision: revision - 1} }
+
+// Read returns the key from a store that has its revision, such as that of its [State].
+func (k *DeletedKey) Read(store KeyReader, name string) (*mvccpb.KeyValue, error) {
 	if k.loaded != nil {
 		return k.loaded, nil
 	}
@@ -99,7 +108,7 @@ type undoReader struct {
 
 // Load returns a state with the field Deleted.
 func (u Undo) Load(ctx context.Context, source Source, p backup.Progress) (_ *State, err error) {
-	r := &undoReader{Undo: u, names: Selection{Path: u.Path, Below: true}.Names()}
+	r := &undoReader{Undo: u, names: Selection{Path: u.Path, Literal: u.Literal, Below: true}.Names()}
 	r.Znodes, r.Keys = map[string]*Znode{}, map[string]*DeletedKey{}
 	if d, ok := source.(*dataDir); ok {
 		r.memory.limit = d.live.MaxBytes
@@ -223,7 +232,7 @@ func (r *undoReader) applyToKeys(rec *storage.Record) error {
 	for _, e := range result.Events {
 		name := string(e.Kv.Key)
 		if e.Type == mvccpb.DELETE && r.names.Has(name) && r.Keys[name] == nil {
-			r.Keys[name] = &DeletedKey{revision: result.Revision - 1}
+			r.Keys[name] = DeletedAt(result.Revision)
 		}
 	}
 	return err
