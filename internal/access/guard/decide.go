@@ -3,6 +3,7 @@ package guard
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"zebu/conf"
 	"zebu/internal/security/origin"
@@ -174,8 +175,17 @@ func (f *Facts) howToAdminister() string {
 	case f.AuthLevel > Anonymous:
 		text += ". The ACL of / counts only with " + conf.SuperOnlyKey + "=false"
 	}
-	return text + ". On the server's Linux host, run zebu's commands with sudo and no --auth"
+	return text + sudoHint
 }
+
+// These parts of refusals concern only zebu's commands.
+const (
+	sudoHint     = ". On the server's Linux host, run zebu's commands with sudo and no --auth"
+	etcdUserHint = " (--etcd-user)"
+)
+
+// WithoutFlags removes the advice about commands from a text that contains refusals.
+var WithoutFlags = strings.NewReplacer(sudoHint, "", etcdUserHint, "").Replace
 
 // checkHost refuses a web page whose name has been pointed at this machine (DNS rebinding). Such a
 // page can send any header except Host, so a password counts only if the server knows it.
@@ -200,8 +210,8 @@ func (f *Facts) checkConsoleScheme(need Need) *Refusal {
 
 func (f *Facts) checkRoot() *Refusal {
 	if f.EtcdUsers && !f.EtcdRoot {
-		return refuse("this needs the name and password of an etcd user with the role root " +
-			"(--etcd-user)")
+		return refuse("this needs the name and password of an etcd user with the role root" +
+			etcdUserHint)
 	}
 	return nil
 }

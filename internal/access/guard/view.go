@@ -58,6 +58,22 @@ func (g *Guard) View(ctx context.Context, v *Visit) View {
 	return view
 }
 
+// Role returns "administrator" or "viewer" if the visitor's credentials make it one, and otherwise
+// "". What anonymous visitors may do does not count. It is not for deciding about access.
+func (g *Guard) Role(ctx context.Context, v *Visit) (string, error) {
+	own := *v
+	f, err := g.inspect(ctx, Clients, &own)
+	switch {
+	case err != nil:
+		return "", err
+	case f.isAdministrator():
+		return "administrator", nil
+	case f.IsViewer:
+		return "viewer", nil
+	}
+	return "", nil
+}
+
 // ViewAtEtcdPort returns the view of a visitor whom a port of the etcd API has accepted.
 func (g *Guard) ViewAtEtcdPort(ctx context.Context, v *Visit) View {
 	own := *v
