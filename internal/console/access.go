@@ -91,7 +91,7 @@ func (c *console) authorizeHistory(r *request, a access) error {
 		return &failure{http.StatusForbidden,
 			hasOldValues + "sign in as an etcd user with the role root.", "etcd"}
 	case isRefused:
-		return &failure{http.StatusForbidden, hasOldValues + refusal.Text + ".", "znode"}
+		return notAuthorized(hasOldValues, refusal)
 	}
 	return err
 }
@@ -221,20 +221,8 @@ func (r *request) remote() netip.AddrPort {
 // check lets the page test credentials. The server keeps nothing about a user.
 func (*console) check(*request, *struct{}) (any, error) { return struct{}{}, nil }
 
-// checkViewer is like check for somebody who may see only the traffic and the events.
-func (*console) checkViewer(r *request, _ *struct{}) (any, error) {
-	return struct{}{}, r.view.Znodes
-}
-
 // lacksCredentials reports whether a report is refused to a user who has not signed in.
 func (r *request) lacksCredentials() bool {
 	_, isRefused := errors.AsType[*guard.Refusal](r.view.Znodes)
 	return isRefused && !r.hasSignedIn()
-}
-
-// signInToEtcd returns a token.
-func (c *console) signInToEtcd(r *request, in *struct{ User, Password string }) (any, error) {
-	resp, err := pb.NewAuthClient(c.Etcd).Authenticate(r.ctx,
-		&pb.AuthenticateRequest{Name: in.User, Password: in.Password})
-	return resp.GetToken(), err
 }

@@ -196,7 +196,7 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 	traffic, writers := object{"order": "load", "past": true}, object{"kind": "session"}
 	noID := "!" + f.zk.SessionID().String()
 
-	f.want(viewer, "viewer/check", nil, 200)
+	f.want(viewer, "signin", nil, 200)
 	f.want(viewer, "traffic", traffic, 200, "/private", "/key", noID)
 	f.want(viewer, "events", writers, 200, "owner", noID)
 	for _, name := range slices.Concat(readCalls, writeCalls, []string{"sessions", "session"}) {
@@ -213,7 +213,7 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 			t.Errorf("a viewer is admitted with the need %d, want a refusal", need)
 		}
 	}
-	f.want(wrong, "viewer/check", nil, 403, "password is wrong", "!is deny")
+	f.want(wrong, "signin", nil, 403, "password is wrong", "!is deny")
 	f.want(wrong, "traffic", traffic, 403, "password is wrong", "!is deny")
 	f.want(wrong, "events", writers, 200, "!owner")
 	f.want(nil, "traffic", traffic, 403, "Sign in", "!wrong")
@@ -228,7 +228,7 @@ func TestSuperOnlyIgnoresTheRootACL(t *testing.T) {
 	open := []proto.ACL{{Perms: proto.PermAll, ID: anyone}}
 	for _, acl := range [][]proto.ACL{open, slices.Concat(open, creatorACL), creatorACL, byIP} {
 		must.Get(f.zk.SetACL(t.Context(), "/", acl, -1))(t)
-		for _, route := range []string{"order/check", "znode/history", "etcd/list", "viewer/check"} {
+		for _, route := range []string{"order/check", "znode/history", "etcd/list", "signin"} {
 			f.want(asOwner, route, named("/"), 403, "as super")
 			f.want(byAddress, route, named("/"), 403)
 			f.want(headers{"Authorization": "digest super:guess"}, route, named("/"), 403)

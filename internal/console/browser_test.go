@@ -1,6 +1,7 @@
 package console
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,7 +33,8 @@ func (tb tab) await(condition string) {
 
 func (tb tab) awaitText(selector, text string) {
 	tb.t.Helper()
-	tb.await(fmt.Sprintf("document.querySelector(%q)?.innerText.includes(%q)", selector, text))
+	quoted, _ := json.Marshal(text) // JavaScript lacks some of Go's escapes
+	tb.await(fmt.Sprintf("document.querySelector(%q)?.innerText.includes(%s)", selector, quoted))
 }
 
 func (tb tab) navigate(fragment string) {
@@ -52,13 +54,20 @@ func (tb tab) awaitDialogs(n int) {
 	tb.await(fmt.Sprint(`document.querySelectorAll("dialog").length === `, n))
 }
 
-func (tb tab) signIn(user, password string) {
+// tryPassword opens the dialog of the last button "Sign in", and submits it.
+func (tb tab) tryPassword(user, password string) {
 	tb.t.Helper()
 	tb.press("Sign in")
-	tb.awaitText("dialog", "plain HTTP")
+	tb.awaitText("dialog:last-of-type", "plain HTTP")
 	require.NoError(tb.t, errors.Join(
 		tb.page.Type(user), tb.page.Key("Tab"), tb.page.Type(password), tb.page.Key("Enter")))
-	tb.awaitDialogs(0)
+}
+
+func (tb tab) signIn(user, password string) {
+	tb.t.Helper()
+	tb.tryPassword(user, password)
+	tb.await(`!document.querySelector("dialog [name=password]")`)
+	tb.awaitText("#user", user)
 }
 
 // checkLayout checks that the page fits on a phone, and that stored data has not become markup.
@@ -67,17 +76,51 @@ func (tb tab) checkLayout() {
 	tb.await(`document.documentElement.scrollWidth <= 390 && !document.querySelector("main img")`)
 }
 
-// TestBrowser uses the console with the keyboard, on a screen as narrow as a phone's.
+// TestBrowser runs all visits in one browser, each with its own server.
 func TestBrowser(t *testing.T) {
 	level.NeedAll(t)
+	chromium := browser.ForTest(t)
+	for name, visit := range map[string]func(*testing.T, *browser.Browser){
+		"phone":       visitOnPhone,
+		"on call":     visitOnCall,
+		"providers":   findProviders,
+		"sign-in":     signInAndUndo,
+		"etcd users":  signInToEtcd,
+		"editing":     editValues,
+		"stale lists": watchLists,
+		"purged logs": undoAfterPurge,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			visit(t, chromium)
+		})
+	}
+}
+
+// open opens a page of the console until the test ends.
+func (f *fixture) open(chromium *browser.Browser, fragment string, width int) tab {
+	page, err := chromium.Open(f.web.URL+fragment, width, 800)
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { assert.NoError(f.t, page.Close()) })
+	return tab{f, page}
+}
+
+// checkProblems fails if the page has had a problem other than a refused call.
+func (tb tab) checkProblems() {
+	for _, p := range tb.page.Problems() {
+		assert.Regexp(tb.t, "status of (40[01349]|503)", p, "the page has a problem")
+	}
+}
+
+// visitOnPhone uses the console with the keyboard, on a narrow screen.
+func visitOnPhone(t *testing.T, chromium *browser.Browser) {
 	f := start(t)
 	f.create("/app", `{"id":9007199254740993,"s":"a, \"b\": [c]"}`, creatorACL...)
 	f.create("/app/"+markup, markup+"\u202e"+strings.Repeat("x", 500))
 	f.create("/lines", "a\r\n")
 	f.put("\xff"+markup, "\xff\x00")
-	page, err := browser.ForTest(t).Open(f.web.URL, 390, 800)
-	require.NoError(t, err)
-	b := tab{f, page}
+	b := f.open(chromium, "", 390)
+	page := b.page
 	b.awaitText("h1", "Standalone server")
 	b.await(`document.querySelector("path.s1")?.getAttribute("d")`)
 	b.checkLayout()
@@ -115,9 +158,7 @@ func TestBrowser(t *testing.T) {
 
 	b.press("Sign out")
 	b.awaitText("main", "Sign in")
-	for _, p := range page.Problems() {
-		assert.Regexp(t, "status of (40[149]|503)", p, "the page has a problem")
-	}
+	b.checkProblems()
 	f.web.Close()
 	b.await(`!document.getElementById("offline").hidden`)
 }
@@ -147,7 +188,7 @@ func (tb tab) editZnodes() {
 	tb.navigate("znodes//lines")
 	tb.awaitText("#details h2", "/lines")
 	tb.press("Edit")
-	tb.awaitText("dialog", "Data in hex")
+	tb.press("Hex")
 	require.NoError(tb.t, tb.page.Eval(`document.querySelector("textarea").value += "62"`, nil))
 	tb.press("Save…")
 	tb.press("Cancel")

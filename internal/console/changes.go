@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"slices"
 	"strconv"
@@ -40,7 +41,7 @@ var eventKinds = map[proto.EventType]string{
 
 // watchZnodes reports the znodes that were written last, and then the events of a recursive watch.
 func (c *console) watchZnodes(r *request, prefix []byte, q *changeQueue) error {
-	path := cmp.Or(string(prefix), "/")
+	path := cmp.Or(strings.TrimSuffix(string(prefix), "/"), "/")
 	if !znode.ValidatePath(path) {
 		return errPath
 	}
@@ -141,28 +142,36 @@ func lastWritten(sub *znode.Subtree, top string) (changes []change, last proto.Z
 	return changes, last
 }
 
+// openWatch starts a watch for the keys with a prefix.
+func (c *console) openWatch(
+	ctx context.Context, prefix []byte, q *pb.WatchCreateRequest,
+) (pb.Watch_WatchClient, error) {
+	q.Key, q.RangeEnd = prefixRange(prefix)
+	q.Fragment = true
+	// A watch reports missing permissions only as text. Range returns errors that can be compared.
+	_, err := pb.NewKVClient(c.Etcd).Range(ctx,
+		&pb.RangeRequest{Key: q.Key, RangeEnd: q.RangeEnd, CountOnly: true, Serializable: true})
+	if err != nil {
+		return nil, err
+	}
+	watch, err := pb.NewWatchClient(c.Etcd).Watch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: q}
+	return watch, watch.Send(&pb.WatchRequest{RequestUnion: create})
+}
+
+func watchClosed(resp *pb.WatchResponse) error {
+	return fail(http.StatusServiceUnavailable, "The watch was closed. "+resp.CancelReason)
+}
+
 // watchKeys reports the events of a watch that begins pageSize revisions ago.
 func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
-	key, end := prefixRange(prefix)
-	// A watch reports missing permissions only as text. Range returns errors that can be compared.
-	now, err := pb.NewKVClient(c.Etcd).Range(r.ctx,
-		&pb.RangeRequest{Key: key, RangeEnd: end, CountOnly: true, Serializable: true})
+	now := c.Server.Etcd()
+	start := max(1, now.Revision-pageSize+1, now.Compact+1)
+	watch, err := c.openWatch(r.ctx, prefix, &pb.WatchCreateRequest{StartRevision: start})
 	if err != nil {
-		return err
-	}
-	watch, err := pb.NewWatchClient(c.Etcd).Watch(r.ctx)
-	if err != nil {
-		return err
-	}
-	start := max(1, now.Header.Revision-pageSize+1, c.Server.Etcd().Compact+1)
-	if err := watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-		CreateRequest: &pb.WatchCreateRequest{
-			Key:           key,
-			RangeEnd:      end,
-			StartRevision: start,
-			Fragment:      true,
-		},
-	}}); err != nil {
 		return err
 	}
 	for {
@@ -171,7 +180,7 @@ func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
 			return err
 		}
 		if resp.Canceled {
-			return fail(http.StatusServiceUnavailable, "The watch was closed. "+resp.CancelReason)
+			return watchClosed(resp)
 		}
 		for _, e := range resp.Events {
 			ch := change{Kind: changed, Name: e.Kv.Key, At: strconv.FormatInt(e.Kv.ModRevision, 10)}
@@ -180,7 +189,7 @@ func (c *console) watchKeys(r *request, prefix []byte, q *changeQueue) error {
 			} else if e.Kv.Version == 1 {
 				ch.Kind = created
 			}
-			if e.Kv.ModRevision > now.Header.Revision {
+			if e.Kv.ModRevision > now.Revision {
 				ch.Time = time.Now().UnixMilli()
 			}
 			q.add(ch)

@@ -106,7 +106,7 @@ func New(o Options) http.Handler {
 		"overview":      call(c, public, c.overview),
 		"traffic":       call(c, reports, c.traffic),
 		"events":        call(c, reports, c.events),
-		"viewer/check":  call(c, reports, c.checkViewer),
+		"signin":        call(c, reports, c.signIn),
 		"sessions":      call(c, sessions, c.sessions),
 		"session":       call(c, sessions, c.session),
 		"order/check":   call(c, giveOrders, c.checkOrders),
@@ -143,7 +143,7 @@ func New(o Options) http.Handler {
 		w.Header().Set("Content-Security-Policy", policy)
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
-		mux.ServeHTTP(w, r)
+		mux.ServeHTTP(w, withPlainDigest(r))
 	})
 }
 

@@ -29,6 +29,8 @@ var (
 	errSignIn     = &failure{http.StatusUnauthorized, "Sign in to see stored data.", "znode"}
 	errEtcdSignIn = &failure{http.StatusUnauthorized, "Sign in as an etcd user to see keys.",
 		"etcd"}
+	errTokenExpired = &failure{http.StatusUnauthorized,
+		"Your etcd sign-in has expired. Sign in again.", "etcd"}
 	errSignInForClients = &failure{http.StatusForbidden, "Sign in to see the clients.", "znode"}
 	errChanged          = fail(http.StatusConflict,
 		"Another client modified it after you loaded it. Your change was not applied.")
@@ -41,19 +43,22 @@ var knownErrors = []struct {
 	*failure
 }{
 	{proto.ErrNoNode, fail(http.StatusNotFound, "The znode or its parent does not exist.")},
-	{proto.ErrNoAuth, fail(http.StatusForbidden, "The ACL does not allow you to do this.")},
+	{proto.ErrNoAuth, &failure{http.StatusForbidden,
+		"The ACL does not allow you to do this.", "znode"}},
 	{proto.ErrNodeExists, fail(http.StatusConflict, "The znode already exists.")},
 	{proto.ErrNotEmpty, fail(http.StatusConflict, "The znode has children. Delete them first.")},
 	{proto.ErrInvalidACL, fail(http.StatusBadRequest,
 		"Invalid ACL: an identity is malformed, or its scheme is not enabled.")},
 	{proto.ErrBadVersion, errChanged},
 	{rpctypes.ErrGRPCUserEmpty, errEtcdSignIn},
-	{rpctypes.ErrGRPCInvalidAuthToken, errEtcdSignIn},
-	{rpctypes.ErrGRPCAuthOldRevision, errEtcdSignIn},
+	{rpctypes.ErrGRPCInvalidAuthToken, errTokenExpired},
+	{rpctypes.ErrGRPCAuthOldRevision, errTokenExpired},
 	{rpctypes.ErrGRPCAuthFailed, fail(http.StatusUnauthorized,
 		"Incorrect user name or password.")},
-	{rpctypes.ErrGRPCPermissionDenied, fail(http.StatusForbidden,
-		"Your etcd roles do not allow this. If they cover only some keys, enter their prefix.")},
+	{rpctypes.ErrGRPCPermissionDenied, &failure{http.StatusForbidden,
+		"Your etcd roles do not allow this. If they cover only some keys, enter their prefix.",
+		"etcd"}},
+	{rpctypes.ErrGRPCCompacted, errCompacted},
 	{context.DeadlineExceeded, fail(http.StatusGatewayTimeout,
 		"The request timed out.")},
 }
@@ -85,10 +90,13 @@ func refusalFailure(r *guard.Refusal) *failure {
 		return errSignIn
 	case guard.BadCredentials:
 		return fail(http.StatusUnauthorized, "Invalid credentials.")
-	case guard.NoPermission:
-		return &failure{http.StatusForbidden, "Not authorized: " + r.Text + ".", "znode"}
 	}
-	return fail(http.StatusForbidden, "Not authorized: "+r.Text+".")
+	return notAuthorized("Not authorized: ", r)
+}
+
+// notAuthorized explains a refusal, and lets the user try another identity.
+func notAuthorized(preface string, r *guard.Refusal) *failure {
+	return &failure{http.StatusForbidden, preface + guard.WithoutFlags(r.Text) + ".", "znode"}
 }
 
 func writeError(w http.ResponseWriter, err error) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"zebu/internal/access/guard"
 	"zebu/internal/incident"
 	"zebu/proto"
 )
@@ -86,7 +87,8 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 	}
 	for i := range notes {
 		if r.lacksCredentials() {
-			notes[i].Text = strings.Replace(notes[i].Text, r.view.Znodes.Error(), "sign in first", 1)
+			refusal := guard.WithoutFlags(r.view.Znodes.Error())
+			notes[i].Text = strings.Replace(notes[i].Text, refusal, "sign in first", 1)
 		}
 	}
 	notes = addNotes(notes, "", incident.SearchGaps(answers, in.Search))

@@ -27,6 +27,8 @@ const maxStateBytes = 32 << 20
 type historyQuery struct {
 	Name  []byte // a path or a key
 	Until string // the last zxid to read; empty for all
+	// UntilRevision is the last revision to read of the key space; 0 for all.
+	UntilRevision int64 `json:",string"`
 }
 
 // authorship says when a change was made, and by whom.
@@ -79,8 +81,14 @@ type historyAnswer struct {
 	From             int64    `json:"from"` // when the logs begin; 0 if they are empty
 	Notes            []string `json:"notes,omitempty"`
 
-	size      int // of the data in Versions
-	childSize int // of the paths in Children
+	// Revisions is set if the key space has changes whose effects the logs do not show.
+	Revisions *revisionList `json:"revisions,omitempty"`
+	// FindClients says how to find the clients that have deleted keys.
+	FindClients string `json:"findClients,omitempty"`
+
+	revision  int64 // see [dump.Coverage]
+	size      int   // of the data in Versions
+	childSize int   // of the paths in Children
 }
 
 // znodeHistory returns the versions of a znode, the creations and deletions of its children, and
@@ -89,17 +97,13 @@ func (c *console) znodeHistory(j *job, in *historyQuery) (any, error) {
 	if !znode.ValidatePath(string(in.Name)) {
 		return nil, errPath
 	}
-	only := timetravel.Selection{Path: string(in.Name), Below: true}
+	only := timetravel.Selection{Path: string(in.Name), Literal: true, Below: true}
 	return c.searchHistory(j, in, dump.Search{Only: only})
 }
 
-// keyHistory returns the versions of a key, and the deletions of the keys that begin with it.
-func (c *console) keyHistory(j *job, in *historyQuery) (any, error) {
-	only := timetravel.Selection{Path: string(in.Name) + "*"}
-	return c.searchHistory(j, in, dump.Search{Only: only, Etcd: true})
-}
-
-func (c *console) searchHistory(j *job, in *historyQuery, search dump.Search) (any, error) {
+func (c *console) searchHistory(
+	j *job, in *historyQuery, search dump.Search,
+) (*historyAnswer, error) {
 	var limits timetravel.Live
 	var err error
 	if in.Until != "" {
@@ -125,6 +129,7 @@ func (c *console) searchHistory(j *job, in *historyQuery, search dump.Search) (a
 	}
 	covered, err := search.Run(j.ctx, source)
 	out.From, out.Notes = max(0, covered.From.UnixMilli()), covered.Notes
+	out.revision = covered.Revision
 	return out, err
 }
 

@@ -82,7 +82,7 @@ func TestRestoreNeedsTheRightsOfItsWrites(t *testing.T) {
 	in := object{"root": d.Root, "zxid": d.Before, "preview": true}
 	f.want(asOwner, "znode/restore", in, 200, `"created":2`)
 	in["preview"] = false
-	f.want(asGuest, "znode/restore", in, 200, `"created":0`, "The ACL does not allow")
+	f.want(asGuest, "znode/restore", in, 200, "do not allow you to restore 2 znodes", "!created")
 	f.want(asOwner, "znode/restore", in, 200, `"created":2`)
 	f.wantData("/app/a/b", "child")
 	f.want(asGuest, "znode/get", object{"path": "/app/a"}, 403)

@@ -10,26 +10,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/dev/browser"
-	"zebu/internal/dev/level"
 )
 
-// TestBrowserOnCall repairs data without a sign-in, and then stops a client as an administrator.
-func TestBrowserOnCall(t *testing.T) {
-	level.NeedAll(t)
+// visitOnCall repairs data without a sign-in, and then stops a client as an administrator.
+func visitOnCall(t *testing.T, chromium *browser.Browser) {
 	f := start(t)
 	f.create("/app", `{"a":1,"b":2,"c":3}`)
-	page, err := browser.ForTest(t).Open(f.web.URL+"#znodes//app", 1280, 800)
-	require.NoError(t, err)
-	b := tab{f, page}
+	b := f.open(chromium, "#znodes//app", 1280)
 	b.restoreVersion()
 	b.undoDeletion()
 	b.findProvider()
 	b.restoreKeys()
 	b.lockOut()
 	b.stopClient()
-	for _, p := range page.Problems() {
-		assert.Regexp(t, "status of (40[34]|503)", p, "the page has a problem")
-	}
+	b.checkProblems()
 }
 
 func (tb tab) awaitDiff(selector, want string) {

@@ -22,7 +22,7 @@ func (c *console) authorizeOrders(r *request) error {
 	}
 	err := c.Guard.Admit(r.ctx, guard.Orders, v)
 	if refusal, isRefused := errors.AsType[*guard.Refusal](err); isRefused {
-		return &failure{http.StatusForbidden, "Not authorized: " + refusal.Text + ".", "znode"}
+		return notAuthorized("Not authorized: ", refusal)
 	}
 	return err
 }

@@ -106,6 +106,7 @@ type note struct {
 // addNotes adds what a server has withheld, unless the list says so already.
 func addNotes(notes []note, server string, texts []string) []note {
 	for _, text := range texts {
+		text = guard.WithoutFlags(text)
 		if !slices.Contains(notes, note{"", text}) && !slices.Contains(notes, note{server, text}) {
 			notes = append(notes, note{server, text})
 		}

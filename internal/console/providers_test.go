@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
+	"zebu/internal/client/fourletter"
 	"zebu/internal/dev/browser"
-	"zebu/internal/dev/level"
 	"zebu/internal/dev/must"
 	"zebu/internal/incident"
 	"zebu/proto"
@@ -75,8 +75,7 @@ func TestSearchOfEvents(t *testing.T) {
 	f.want(asOwner, "events", object{"search": "10.0.0.8"}, 200, "!dubbo", "incomplete search")
 }
 
-func TestBrowserFindsProviders(t *testing.T) {
-	level.NeedAll(t)
+func findProviders(t *testing.T, chromium *browser.Browser) {
 	f := start(t)
 	f.create("/providers", "")
 	for port := range 2*pageSize + 50 {
@@ -84,9 +83,8 @@ func TestBrowserFindsProviders(t *testing.T) {
 	}
 	f.registerAndLeave(20880)
 	f.recordExpiry()
-	link := f.web.URL + "#znodes/" + url.PathEscape(providerPath(pageSize+100))
-	page := must.Get(browser.ForTest(t).Open(link, 1280, 800))(t)
-	b := tab{f, page}
+	b := f.open(chromium, "#znodes/"+url.PathEscape(providerPath(pageSize+100)), 1280)
+	page := b.page
 	const isVisible = `(e => e && e.textContent.includes(%q) && (r =>
 		e.contains(document.elementFromPoint(r.x + 20, r.y + r.height / 2)))(e.getBoundingClientRect())
 	)(document.querySelector(".list [aria-current]"))`
@@ -98,8 +96,10 @@ func TestBrowserFindsProviders(t *testing.T) {
 	b.awaitText(".history", "session closed")
 	b.awaitText(".history", "dubbo://10.0.0.7:20880 "+markup)
 	f.create("/private", "", proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}})
-	require.NoError(t, errors.Join(page.Click("form input"), page.Type(":449/"), page.Key("Enter")))
+	require.NoError(t, errors.Join(page.Click("form input"), page.Type("10.0.0.7:449 "), page.Key("Enter")))
 	b.awaitText(".list", "Incomplete search")
+	b.awaitText(".list", "10.0.0.7:449")
+	b.awaitText(".list", "not updating")
 	b.press("Events")
 	b.await(`document.querySelector("main").textContent.includes("dubbo://10.0.0.7:20880/Shop")`)
 	assert.Empty(t, page.Problems())
@@ -110,4 +110,30 @@ func TestSearchOfZnodesCountsWhatItSkips(t *testing.T) {
 	f.want(asOwner, "znode/search", object{"text": "x"}, 200, "!unsearched")
 	f.create("/private", "x", proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "192.0.2.1"}})
 	f.want(asOwner, "znode/search", object{"text": "x"}, 200, `"unsearched":1`)
+}
+
+func TestSearchMatchesWholeAddresses(t *testing.T) {
+	f := start(t)
+	f.create("/providers", "")
+	f.create(providerPath(80), "")
+	f.create(providerPath(8080), "")
+	f.create("/same", `"10.0.0.7:80"`)
+	f.create("/longer", "110.0.0.7:80")
+	f.want(asOwner, "znode/search", object{"text": "10.0.0.7:80"}, 200,
+		providerPath(80), "/same", "!8080", "!/longer")
+}
+
+func TestPollsAreOneClientInTraffic(t *testing.T) {
+	f := start(t)
+	for range 3 {
+		must.Get(fourletter.AskWith(t.Context(), client.DialPlain, f.Server.Addr().String(), "srvr"))(t)
+	}
+	var polls []string
+	query := object{"order": "load", "past": true}
+	for _, row := range get[trafficAnswer](f, asOwner, "traffic", query).Clients {
+		if row.Op == "srvr" {
+			polls = append(polls, row.Client)
+		}
+	}
+	assert.Equal(t, []string{"127.0.0.1"}, polls)
 }

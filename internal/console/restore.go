@@ -1,8 +1,11 @@
 package console
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 
@@ -10,9 +13,12 @@ import (
 
 	"zebu/internal/data/backup"
 	"zebu/internal/data/timetravel"
+	"zebu/internal/incident"
 	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/ui"
 	"zebu/mirror"
+	"zebu/proto"
+	"zebu/replica"
 	"zebu/znode"
 )
 
@@ -20,10 +26,12 @@ import (
 const restoreReads = 8
 
 type restoreQuery struct {
-	Root    []byte // as for 'zebu restore --path'
-	Zxid    string // a state, or BEFORE..THROUGH for a [timetravel.Undo]
-	Preview bool
-	Alone   bool // only the znode of that state, without its children
+	Root []byte // as for 'zebu restore --path'
+	Zxid string // a state, or BEFORE..THROUGH for a [timetravel.Undo]
+	// Revisions is FIRST..LAST. It replaces Zxid for deletions that the key space still has.
+	Revisions string
+	Preview   bool
+	Alone     bool // only the znode of that state, without its children
 }
 
 // restoreStep is what a restore would do with a znode or key, or why it has failed there.
@@ -45,18 +53,61 @@ func (c *console) restoreZnodes(j *job, in *restoreQuery) (any, error) {
 	if !znode.ValidatePath(string(in.Root)) {
 		return nil, errPath
 	}
-	return c.restore(j, in, mirror.Location{Servers: []string{unusedAddr}, Dial: c.dialAs(j.request)})
+	state, err := c.loadState(j, in, false) // a tree has no files to close
+	if err != nil {
+		return nil, err
+	}
+	saved := mirror.Saved{Tree: state.Tree, Deleted: state.Deleted}
+	to := mirror.Location{Servers: []string{unusedAddr}, Dial: c.dialAs(j.request)}
+	// The dry run checks the permissions, so that the user cannot restore only a part.
+	plan, err := c.restore(j, in, mirror.Options{Destination: to, DryRun: true}, saved)
+	if err != nil || in.Preview {
+		return plan, err
+	}
+	return c.restore(j, in, mirror.Options{Destination: to}, saved)
+}
+
+// allowsStep reports whether the ACLs allow a step of a dry run, after the steps before it.
+func (c *console) allowsStep(ids []proto.ID, s mirror.Step, saved *mirror.Saved) (allowed bool) {
+	name, perms := s.Path, int32(0)
+	switch s.What {
+	case "create":
+		name, perms = path.Dir(s.Path), proto.PermCreate
+	case "counter": // it is advanced with a temporary child
+		perms = proto.PermRead | proto.PermCreate | proto.PermDelete
+	}
+	c.Server.ReadState(func(rep *replica.Replica) {
+		tree, acl := rep.Tree(), saved.ACL(name)
+		if n := tree.Lookup(name); n != nil {
+			acl = tree.ACL(n)
+		}
+		allowed = tree.PermitsAll(acl, perms, ids)
+	})
+	return allowed
 }
 
 // restoreKeys is like restoreZnodes for keys.
-func (c *console) restoreKeys(j *job, in *restoreQuery) (any, error) {
-	return c.restore(j, in, mirror.Location{Etcd: true, Conn: c.Etcd})
+func (c *console) restoreKeys(j *job, in *restoreQuery) (_ any, err error) {
+	o := mirror.Options{Destination: mirror.Location{Etcd: true, Conn: c.Etcd}, DryRun: in.Preview}
+	if in.Revisions != "" {
+		saved, err := c.loadRevisions(j, in)
+		if err != nil {
+			return nil, err
+		}
+		return c.restore(j, in, o, saved)
+	}
+	state, err := c.loadState(j, in, true)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, state.Close()) }()
+	return c.restore(j, in, o, mirror.Saved{Keys: state.Keys, Deleted: state.Deleted})
 }
 
 // loadState returns what a restore needs. If that is too large, the error has the command to use.
 func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.State, error) {
 	before, through, isUndo := strings.Cut(in.Zxid, "..")
-	u := timetravel.Undo{Path: string(in.Root), Etcd: etcd}
+	u := timetravel.Undo{Path: string(in.Root), Literal: !etcd, Etcd: etcd}
 	var err error
 	u.Before, err = parseZxid(before)
 	if err == nil && isUndo {
@@ -106,39 +157,47 @@ func (c *console) restoreCommand(u timetravel.Undo) string {
 	return "zebu restore " + terminal.ShellWords(words...)
 }
 
-func (c *console) restore(j *job, in *restoreQuery, to mirror.Location) (_ any, err error) {
-	to.Root = string(in.Root)
-	state, err := c.loadState(j, in, to.Etcd)
-	if err != nil {
-		return nil, err
+// restore runs a restore. A dry run fails if the ACLs do not allow all of it.
+func (c *console) restore(
+	j *job, in *restoreQuery, o mirror.Options, saved mirror.Saved,
+) (*restoreAnswer, error) {
+	var steps, failures, denied stepList
+	o.Source.Root, o.Destination.Root = string(in.Root), string(in.Root)
+	o.Concurrency, o.Patience = restoreReads, callTimeout
+	o.Report = func(s mirror.Step) {
+		steps.add(s.Path, s.What)
+		if !o.Destination.Etcd && !c.allowsStep(j.ids, s, &saved) {
+			denied.add(s.Path, s.What)
+		}
 	}
-	defer func() { err = errors.Join(err, state.Close()) }()
-
-	var steps, failures stepList
-	m, err := mirror.OpenRestore(j.ctx, mirror.Options{
-		Source:      mirror.Location{Root: to.Root},
-		Destination: to,
-		DryRun:      in.Preview,
-		Concurrency: restoreReads,
-		Patience:    callTimeout,
-		Report:      func(s mirror.Step) { steps.add(s.Path, s.What) },
-		Warn:        func(path string, err error) { failures.add(path, explainStep(err)) },
-	}, mirror.Saved{Tree: state.Tree, Keys: state.Keys, Deleted: state.Deleted})
+	o.Warn = func(path string, err error) {
+		failures.add(path, explainStep(err))
+		if o.DryRun && errors.Is(err, proto.ErrNoAuth) {
+			denied.add(path, "read")
+		}
+	}
+	m, err := mirror.OpenRestore(j.ctx, o, saved)
 	if errors.Is(err, mirror.ErrNoSource) {
-		return nil, fail(http.StatusNotFound, "It did not exist at zxid "+in.Zxid+".")
+		return nil, fail(http.StatusNotFound, "It did not exist at "+cmp.Or(in.Revisions, in.Zxid)+".")
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer m.Close()
 	err = m.Copy(j.ctx)
+	if err == nil && denied.count > 0 {
+		text := fmt.Sprintf("The ACLs do not allow you to restore %s, such as %s. Nothing was "+
+			"written.", incident.Count(denied.count, "znode"), denied.first[0].Name)
+		return nil, &failure{http.StatusForbidden, text, "znode"}
+	}
 	done := m.Progress()
-	if !in.Preview {
+	if !o.DryRun {
 		c.Log.Info("subtree restored in the console", zap.ByteString("root", in.Root),
-			zap.String("zxid", in.Zxid), zap.Int64("created", done.Created),
+			zap.String("zxid", in.Zxid), zap.String("revisions", in.Revisions),
+			zap.Int64("created", done.Created),
 			zap.Int64("failed", done.Failed), zap.String("by", j.RemoteAddr), zap.Error(err))
 	}
-	return restoreAnswer{
+	return &restoreAnswer{
 		Created:    done.Created,
 		Differing:  done.Differing,
 		Ephemerals: done.Ephemerals,
@@ -158,11 +217,13 @@ func explainStep(err error) string {
 type stepList struct {
 	mu    sync.Mutex
 	first []restoreStep
+	count int
 }
 
 func (l *stepList) add(name, text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.count++
 	if len(l.first) <= pageSize {
 		l.first = append(l.first, restoreStep{[]byte(name), text})
 	}

@@ -89,10 +89,10 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.ID, b.ID))
 	}}
 	first.size = func(e sessionEntry) int { return len(e.Client) }
-	ordered := c.Server.Orders()
+	ordered, isWhole := c.Server.Orders(), wholeAddress(in.Text)
 	for id, e := range all {
 		e.ID, e.Ending = id.String(), ordered.Ends(id)
-		if strings.Contains(e.ID, in.Text) || strings.Contains(e.Client, in.Text) {
+		if strings.Contains(e.ID, in.Text) || (strings.Contains(e.Client, in.Text) && isWhole(e.Client)) {
 			first.add(e)
 		}
 	}
@@ -129,7 +129,7 @@ func (c *console) connections(r *request) (connlist.Table, []note) {
 }
 
 // ownerOf describes the client of a session. Its users need the permission to see events.
-func (c *console) ownerOf(r *request, id proto.SessionID) (string, []note) {
+func (c *console) ownerOf(r *request, id proto.SessionID) (connlist.Owner, []note) {
 	var events []incident.Entry
 	var group sync.WaitGroup
 	if c.authorizeReports(r) == nil && r.view.Znodes == nil && r.view.Sessions == nil {
@@ -141,10 +141,11 @@ func (c *console) ownerOf(r *request, id proto.SessionID) (string, []note) {
 	if owner.Connected {
 		notes = nil
 	}
-	return owner.String(), notes
+	return owner, notes
 }
 
 type sessionDetails struct {
+	Open       bool             `json:"open"`
 	Owner      string           `json:"owner"`
 	Notes      []note           `json:"notes"`
 	Ephemerals page[string]     `json:"ephemerals"`
@@ -164,6 +165,7 @@ func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 	var d sessionDetails
 	c.Server.ReadState(func(rep *replica.Replica) {
 		id, tree := proto.SessionID(number), rep.Tree()
+		_, d.Open = rep.Sessions().Timeout(id)
 		paths := fetchPage(func(limit int) []string {
 			paths, _ := tree.SomeEphemerals(id, limit)
 			return paths
@@ -179,7 +181,9 @@ func (c *console) session(r *request, in *struct{ ID string }) (any, error) {
 		})
 		d.Ephemerals, d.Watches = firstPage(paths), describeWatches(rep, watches)
 	})
-	d.Owner, d.Notes = c.ownerOf(r, proto.SessionID(number))
+	owner, notes := c.ownerOf(r, proto.SessionID(number))
+	d.Owner, d.Notes = owner.String(), notes
+	d.Open = d.Open || owner.Connected // a local session is not in the table
 	slices.SortFunc(d.Ephemerals.Items, nodename.Compare)
 	slices.SortStableFunc(d.Watches.Items, func(a, b watchEntry) int {
 		return nodename.Compare(a.Path, b.Path)

@@ -54,6 +54,7 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 		o.answer.Server, o.answer.Withheld = o.server, nil
 		o.answer.Restrict(r.view.Znodes, r.view.Keys)
 		o.answer.HideSessions(r.view.Sessions)
+		mergePolls(o.answer)
 		notes = addNotes(addNotes(notes, "", o.answer.Withheld), o.server, theirs)
 		reports = append(reports, o.answer)
 	}
@@ -64,4 +65,16 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 		out.Limits = c.Server.Orders().Limits
 	}
 	return out, nil
+}
+
+// mergePolls makes all srvr requests of an address one client. Each has its own connection, so the
+// polls of consoles would fill the list.
+func mergePolls(report *traffic.Report) {
+	for _, interval := range append([]traffic.Interval{report.Now}, report.Past...) {
+		for i := range interval.Flows {
+			if f := &interval.Flows[i]; f.Op == "srvr" {
+				f.Port = 0
+			}
+		}
+	}
 }

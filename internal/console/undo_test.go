@@ -11,6 +11,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/dev/must"
+	"zebu/proto"
 )
 
 // firstUndo returns the request that undoes the first row of deletions below a name.
@@ -119,4 +120,33 @@ func TestRequestsAndPagesAreLimitedInBytes(t *testing.T) {
 		assert.Equal(t, 2, len(p.Items), route)
 		assert.True(t, p.More, route)
 	}
+}
+
+func TestUndoWritesNothingWithoutAllPermissions(t *testing.T) {
+	for name, perms := range map[string]int32{
+		"to create a child":  proto.PermAll &^ proto.PermCreate,
+		"to raise a counter": proto.PermAll &^ proto.PermDelete,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t)
+			f.create("/q", "", append(creatorACL, proto.ACL{Perms: perms, ID: anyone})...)
+			f.create("/q/item-0000000007", "")
+			f.delete("/q/item-0000000007", "/q")
+			undo := f.firstUndo("znode", "/", 2)
+			f.want(asGuest, "znode/restore", undo, 200, "Nothing was written", `"signIn":"znode"`)
+			f.want(asOwner, "znode/get", object{"path": "/q"}, 404)
+			f.want(asOwner, "znode/restore", undo, 200, `"created":2`)
+		})
+	}
+}
+
+func TestStarIsPartOfAZnodesName(t *testing.T) {
+	f := start(t)
+	paths := strings.Fields("/star* /star*/a /starling")
+	for _, path := range paths {
+		f.create(path, "")
+	}
+	f.delete("/star*/a", "/starling", "/star*")
+	f.want(asOwner, "znode/restore", f.firstUndo("znode", "/star*", 2), 200, `"created":2`)
+	f.want(asOwner, "znode/get", object{"path": "/starling"}, 404)
 }

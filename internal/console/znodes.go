@@ -3,6 +3,8 @@ package console
 import (
 	"bytes"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"zebu/internal/client"
@@ -12,7 +14,8 @@ import (
 	"zebu/znode"
 )
 
-var errPath = fail(http.StatusBadRequest, "Expected a valid path like /app/config.")
+var errPath = fail(http.StatusBadRequest, "Expected a valid path like /app/config. Names cannot "+
+	"be empty, . or .., or contain control characters or most emoji.")
 
 // znodeEntry is a znode in a list. One that the user may not read has only a path.
 type znodeEntry struct {
@@ -23,11 +26,10 @@ type znodeEntry struct {
 	Size      int32  `json:"size"`
 }
 
-func entryOf(sub *znode.Subtree, path string, n *znode.Node) znodeEntry {
-	if !sub.Readable(n) {
+func entryOf(path string, st proto.Stat, isReadable bool) znodeEntry {
+	if !isReadable {
 		return znodeEntry{Path: path, Denied: true}
 	}
-	st := sub.Stat(n)
 	return znodeEntry{path, false, st.EphemeralOwner != 0, st.NumChildren, st.DataLength}
 }
 
@@ -49,6 +51,9 @@ func (c *console) subtree(r *request, path string) (*znode.Subtree, error) {
 
 // listZnodes returns the children of Path whose paths sort after After.
 func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any, error) {
+	if short := c.shortList(r, in.Path); short != nil && in.After == "" {
+		return page[znodeEntry]{Items: short}, nil
+	}
 	sub, err := c.subtree(r, in.Path)
 	if err != nil {
 		return nil, err
@@ -56,10 +61,52 @@ func (c *console) listZnodes(r *request, in *struct{ Path, After string }) (any,
 	first := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}
 	for n := range sub.Children {
 		if path := client.Join(in.Path, n.Name()); nodename.Compare(path, in.After) > 0 {
-			first.add(entryOf(sub, path, n))
+			first.add(entryOf(path, sub.Stat(n), sub.Readable(n)))
 		}
 	}
 	return first.page(), nil
+}
+
+// shortList returns the children of a readable znode if they fit on a page, and otherwise nil. The
+// page polls such lists, and an image for each poll would slow down the writes after it.
+func (c *console) shortList(r *request, path string) (list []znodeEntry) {
+	if !znode.ValidatePath(path) {
+		return nil
+	}
+	c.Server.ReadState(func(rep *replica.Replica) {
+		tree, size := rep.Tree(), 0
+		readable := func(n *znode.Node) bool { return tree.Permits(tree.ACL(n), proto.PermRead, r.ids) }
+		parent := tree.Lookup(path)
+		if parent == nil || !readable(parent) {
+			return
+		}
+		list = []znodeEntry{}
+		for n := range tree.Children(parent) {
+			size += len(path) + len(n.Name())
+			if len(list) == pageSize || size > pageBytes {
+				list = nil
+				return
+			}
+			var st proto.Stat
+			tree.Stat(n, &st)
+			list = append(list, entryOf(client.Join(path, n.Name()), st, readable(n)))
+		}
+	})
+	slices.SortFunc(list, byPath)
+	return list
+}
+
+var ipAndPort = regexp.MustCompile(`^\d+(\.\d+){3}:\d+$`)
+
+// wholeAddress returns a filter for what contains a text. If that is IP:PORT, the filter rejects
+// longer addresses, such as 110.0.0.7:80 for 10.0.0.7:80.
+func wholeAddress(text string) func(string) bool {
+	if !ipAndPort.MatchString(text) {
+		return func(string) bool { return true }
+	}
+	// The address may be part of an encoded URL.
+	address := strings.Replace(regexp.QuoteMeta(text), ":", "(:|%3A)", 1)
+	return regexp.MustCompile(`(^|\D|%\w\w)` + address + `($|\D)`).MatchString
 }
 
 // searchZnodes returns the znodes whose path or data contains Text and that sort after After. It
@@ -70,7 +117,7 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 		return nil, err
 	}
 	first, text := pageBuilder[znodeEntry]{compare: byPath, size: pathSize}, []byte(in.Text)
-	matches, denied := nodename.Matcher(in.Text), 0
+	matches, isWhole, denied := nodename.Matcher(in.Text), wholeAddress(in.Text), 0
 	for path, n := range sub.Descendants {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
@@ -79,9 +126,10 @@ func (c *console) searchZnodes(r *request, in *struct{ Text, After string }) (an
 		if !isReadable {
 			denied++
 		}
-		found := matches(path) || (isReadable && bytes.Contains(n.Data(), text))
+		found := (matches(path) && isWhole(path)) ||
+			(isReadable && bytes.Contains(n.Data(), text) && isWhole(string(n.Data())))
 		if found && nodename.Compare(path, in.After) > 0 && first.wants(znodeEntry{Path: path}) {
-			first.add(entryOf(sub, strings.Clone(path), n))
+			first.add(entryOf(strings.Clone(path), sub.Stat(n), isReadable))
 		}
 	}
 	return struct {
@@ -101,7 +149,6 @@ type znodeDetails struct {
 	Owner      string            `json:"owner,omitempty"`
 	ACL        []aclEntry        `json:"acl,omitempty"`
 	ACLVersion int32             `json:"aclVersion"`
-	Pzxid      string            `json:"pzxid"`
 	Watches    *page[watchEntry] `json:"watches,omitempty"` // only for administrators
 }
 
@@ -148,7 +195,6 @@ func describeZnode(rep *replica.Replica, path string, ids []proto.ID) (*znodeDet
 		Czxid:      st.Czxid.String(),
 		Mzxid:      st.Mzxid.String(),
 		ACLVersion: st.Aversion,
-		Pzxid:      st.Pzxid.String(),
 		Ctime:      st.Ctime,
 		Mtime:      st.Mtime,
 	}

@@ -82,10 +82,14 @@ func TestConsoleShowsOutage(t *testing.T) {
 
 // startWithConsole starts member i of three, with its AdminServer on port base+i.
 func startWithConsole(t *testing.T, base, i int) (stop func()) {
-	dir := t.TempDir()
+	return startInDir(t, t.TempDir(), base, i, "")
+}
+
+// startInDir is startWithConsole with a data directory and further settings.
+func startInDir(t *testing.T, dir string, base, i int, settings string) (stop func()) {
 	text := fmt.Sprintf("dataDir=%s\ninitLimit=10\nsyncLimit=5\npreAllocSize=1024\n"+
 		"admin.serverAddress=127.0.0.1\nadmin.serverPort=%d\nzebu.admin.anonymous=auto\n"+
-		superDigest, dir, base+i)
+		superDigest, dir, base+i) + settings
 	for n := range 3 {
 		text += fmt.Sprintf("server.%d=127.0.0.1:%d:%d;127.0.0.1:%d\n", n+1, base+3+n, base+6+n, base+9+n)
 	}

@@ -2,7 +2,8 @@
 // Shows and edits the ACL of a znode.
 
 import {call} from "./api.js";
-import {button, code, dialog, h, muted, notice, table} from "./dom.js";
+import {dialog, isConflict} from "./dialog.js";
+import {button, code, h, muted, notice, table} from "./dom.js";
 import {oneLine} from "./format.js";
 
 /**
@@ -91,35 +92,55 @@ function warning(path, {lost, unnamed}) {
   return sentences.filter(Boolean).join(" ");
 }
 
-/**
- * aclDialog returns a promise of whether the ACL was changed.
- * @param {string} path
- * @param {{acl?: Entry[], czxid: string, aclVersion: number}} node
- */
-export function aclDialog(path, {acl = [], czxid, aclVersion}) {
-  const fields = acl.map((entry, keep) =>
+/** @typedef {{acl?: Entry[], czxid: string, aclVersion: number}} Loaded */
+
+/** @param {Loaded} node */
+const loadedFields = ({acl = []}) =>
+  acl.map((entry, keep) =>
     entryField({element: identity(entry), read: () => ({...entry, keep})}, entry.perms),
   );
+
+/**
+ * aclDialog edits an ACL. After a conflict it shows the other client's entries with the user's new
+ * ones.
+ * @param {string} path
+ * @param {Loaded} node
+ * @param {() => void} changed
+ */
+export function aclDialog(path, node, changed) {
+  let loaded = loadedFields(node);
+  /** @type {typeof loaded} */
+  const added = [];
   const list = h(
     "div.stack",
     {},
-    fields.map(f => f.element),
+    loaded.map(f => f.element),
   );
+  /** @param {import("./dialog.js").Failure} error */
+  const rebase = async error => {
+    if (!isConflict(error)) throw error;
+    node = await call("znode/get", {path});
+    for (const field of loaded) field.element.remove();
+    loaded = loadedFields(node);
+    list.prepend(...loaded.map(f => f.element));
+    throw new Error("Another client changed the ACL. These are its entries, and those you added.");
+  };
   const add = button("Add an entry", () => {
     const field = entryField(newIdentity(), allPermissions);
-    fields.push(field);
+    added.push(field);
     list.append(field.element);
     field.element.querySelector("input").focus();
   });
   const isPlain = location.protocol !== "https:";
   const hint = isPlain && muted("This page sends passwords unencrypted.");
   const form = [list, h("div.row", {}, add, hint)];
-  return dialog(`ACL of ${oneLine(path)}`, form, "Save…", async () => {
-    const entries = fields.filter(f => f.element.isConnected).map(f => f.read());
-    const edit = {path, czxid, aclVersion, acl: entries};
-    const loss = warning(path, await call("znode/acl", {...edit, preview: true}));
+  dialog(`ACL of ${oneLine(path)}`, form, "Save…", async () => {
+    const entries = [...loaded, ...added].filter(f => f.element.isConnected).map(f => f.read());
+    const edit = {path, czxid: node.czxid, aclVersion: node.aclVersion, acl: entries};
+    const loss = warning(path, await call("znode/acl", {...edit, preview: true}).catch(rebase));
     const content = [loss && notice(loss), aclTable(entries), muted("Children keep their ACLs.")];
     const [label, tone] = loss ? ["Save anyway", "danger"] : ["Save", "primary"];
-    return dialog("Confirm the change", content, label, () => call("znode/acl", edit), tone);
+    const save = () => call("znode/acl", edit).then(changed);
+    return dialog("Confirm the change", content, label, save, tone);
   });
 }

@@ -6,18 +6,23 @@ export const credentials = {};
 const failure = ({error, signIn}, status) => Object.assign(new Error(error), {signIn, status});
 
 async function post(name, body, headers, signal) {
+  // Until the user signs in, the address is the identity, as on a client port.
+  headers = {Authorization: "ip", ...credentials, ...headers};
   const response = await fetch(`api/${name}`, {
     method: "POST",
     body: JSON.stringify(body),
-    // Until the user signs in, the address is the identity, as on a client port.
-    headers: {Authorization: "ip", ...credentials, ...headers},
+    headers,
     signal,
   }).catch(() => {
     throw new Error("The server is not responding.");
   });
   if (response.ok) return response;
   const {status} = response;
-  throw failure(await response.json().catch(() => ({error: `HTTP status ${status}`})), status);
+  const answer = await response.json().catch(() => ({error: `HTTP status ${status}`}));
+  if (status === 401 && answer.signIn === "etcd") {
+    dispatchEvent(new CustomEvent("expired", {detail: headers["Etcd-Token"]}));
+  }
+  throw failure(answer, status);
 }
 
 export async function call(name, body = {}, {headers, timeout = 40000} = {}) {

@@ -3,7 +3,7 @@
 import {stream} from "./api.js";
 import {badge, button, code, fill, h, link, muted, searchField, searchForm, table} from "./dom.js";
 import {decode, fromBase64, keyName, time, toBase64, utf8} from "./format.js";
-import {listBox, problem} from "./panel.js";
+import {listBox, problem, stale} from "./panel.js";
 import {readable} from "./urlname.js";
 
 const maxRows = 200;
@@ -11,7 +11,7 @@ const tones = {created: "good", deleted: "bad"};
 
 export function changesPage(signal) {
   const list = listBox();
-  const prefix = searchField("Path or key prefix");
+  const prefix = searchField("");
   const source = h(
     "select",
     {"aria-label": "Source", onchange: () => (location.hash = `changes/${source.value}`)},
@@ -34,6 +34,7 @@ export function changesPage(signal) {
   list.addEventListener("focusin", event => event.target.matches("a") && restart(true));
   const select = item => {
     source.value = item === "etcd" ? "etcd" : "znode";
+    prefix.placeholder = prefix.ariaLabel = item === "etcd" ? "Key prefix" : "Path of a subtree";
     restart(false);
   };
   const form = searchForm("Show", () => restart(false), source, prefix);
@@ -49,6 +50,7 @@ function withoutRepeats(changes) {
 }
 
 async function follow(list, source, prefix, signal) {
+  const again = () => follow(list, source, prefix, signal);
   const etcd = source === "etcd";
   const name = c =>
     etcd
@@ -71,6 +73,7 @@ async function follow(list, source, prefix, signal) {
   } catch (error) {
     if (signal.aborted) return;
     if (rows.length === 0) fill(list);
+    else list.prepend(h("div.stale", {}, stale(Date.now(), again)));
     list.prepend(problem(error));
   }
 }

@@ -2,7 +2,7 @@
 // The differences between two values, line by line.
 
 import {h, muted} from "./dom.js";
-import {decode, hexDump, indentJSON, plural, visible} from "./format.js";
+import {decode, hexDump, indentJSON, isCRLF, plural, prose, visible} from "./format.js";
 
 /** @typedef {{sign: " " | "-" | "+", text: string}} Line */
 
@@ -17,9 +17,11 @@ const maxTable = 4e6; // above this product of the lengths, a whole block counts
  */
 function toLines(values) {
   const texts = values.map(decode);
+  // prose would hide a change of the line ends.
+  const lineEnds = new Set(texts.filter(text => text?.includes("\n")).map(isCRLF));
   const formats = [texts.map(indentJSON), texts]
     .filter(pair => !pair.includes(null))
-    .map(pair => pair.map(visible));
+    .map(pair => pair.map(lineEnds.size > 1 ? visible : prose));
   const pair = formats.find(([a, b]) => a !== b) ?? values.map(hexDump);
   return pair.map(text => (text === "" ? [] : text.split("\n")));
 }

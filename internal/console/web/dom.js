@@ -104,66 +104,17 @@ export function searchForm(label, action, ...fields) {
   return h("form.row", {role: "search", onsubmit}, fields, h("button", {}, label));
 }
 
-// dialog shows a form until the user cancels it or action succeeds. It also stays open if action
-// returns false. The result is a promise of whether action has succeeded.
-export function dialog(title, content, label, action, tone = "primary") {
-  const problem = h("div", {});
-  const submit = h(`button.${tone}`, {type: "submit"}, label);
-  const onsubmit = async event => {
-    event.preventDefault();
-    submit.disabled = true;
-    fill(problem);
-    try {
-      if ((await action()) !== false) box.close("done");
-    } catch (error) {
-      fill(problem, notice(error.message));
-    }
-    submit.disabled = false;
-    submit.focus();
-  };
-  const box = h(
-    "dialog",
-    {"aria-label": title},
-    h(
-      "form.stack",
-      {onsubmit},
-      h("h2", {}, title),
-      content,
-      problem,
-      h(
-        "div.row.end",
-        {},
-        button("Cancel", () => box.close()),
-        submit,
-      ),
-    ),
+// signInButton asks for the credentials of a kind: "znode" or "etcd".
+export const signInButton = kind =>
+  h(
+    "button.primary",
+    {type: "button", onclick: () => dispatchEvent(new CustomEvent("signin", {detail: kind}))},
+    "Sign in",
   );
-  document.body.append(box);
-  box.showModal();
-  return new Promise(resolve =>
-    box.addEventListener("close", () => {
-      box.remove();
-      resolve(box.returnValue === "done");
-    }),
-  );
-}
 
-/** @typedef {{content: unknown, action?: () => Promise<unknown>}} Preview */
-
-/**
- * previewDialog is a dialog whose content takes time. It can be confirmed only if the preview has
- * an action. The signal ends when the dialog closes.
- * @param {string} title
- * @param {string} label
- * @param {(signal: AbortSignal) => Promise<Preview>} prepare
- */
-export async function previewDialog(title, label, prepare) {
-  const closed = new AbortController();
-  const body = h("div.stack", {}, muted("Preparing the preview…"));
-  dialog(title, body, label, () => preview.action()).then(() => closed.abort());
-  const submit = body.closest("form").querySelector("[type=submit]");
-  submit.disabled = true;
-  const preview = await prepare(closed.signal).catch(error => ({content: notice(error.message)}));
-  fill(body, preview.content);
-  submit.disabled = !preview.action;
+// report shows a result until the user dismisses it or opens another page.
+export function report(text, tone) {
+  const place = document.getElementById("result");
+  const dismiss = button("Dismiss", () => fill(place));
+  fill(place, h(`div.notice.row.spread.${tone}`, {}, h("p", {}, text), dismiss));
 }

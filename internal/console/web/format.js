@@ -58,15 +58,31 @@ const escape = c => "\\u" + c.codePointAt(0).toString(16).padStart(4, "0");
 export const visible = text => text.replace(/(?![\n\t])[\p{Cc}\p{Cf}\u2028\u2029]/gu, escape);
 export const oneLine = text => visible(text).replace(/[\n\t]/g, escape);
 
+// isCRLF reports whether a text has line ends, and all of them are CRLF.
+export const isCRLF = text => text.includes("\r\n") && !/\r(?!\n)|(?<!\r)\n/.test(text);
+export const withLF = text => (isCRLF(text) ? text.replaceAll("\r\n", "\n") : text);
+
+// These invisible characters are part of ordinary writing: the tags of a flag, and a joiner or a
+// direction mark after a character that is not ASCII, as in emoji and Persian.
+const ordinary =
+  /(\u{1f3f4}[\u{e0061}-\u{e007a}]{2,6}\u{e007f}|[^\p{ASCII}\p{C}\p{Z}][\u200c-\u200f])/u;
+
+// prose is like visible, but leaves ordinary writing and CRLF line ends as they look elsewhere.
+export const prose = text =>
+  withLF(text)
+    .split(ordinary)
+    .map((part, i) => (i % 2 === 1 ? part : visible(part)))
+    .join("");
+
 // sentence gives a text of the server a capital letter and a full stop.
 export const sentence = text =>
   oneLine(text)
-    .replace(/^[a-z](?=[a-z]* )/, c => c.toUpperCase())
+    .replace(/^(?!etcd|zebu)[a-z](?=[a-z]* )/, c => c.toUpperCase())
     .replace(/\.?$/, ".");
 
-// asText also accepts bytes that are not UTF-8.
+// asText escapes bytes that are not UTF-8.
 export const asText = bytes =>
-  visible(decode(bytes) ?? latin1(bytes).replace(/[^ -~]/g, c => "\\x" + hexByte(c.charCodeAt(0))));
+  decode(bytes) ?? latin1(bytes).replace(/[^ -~]/g, c => "\\x" + hexByte(c.charCodeAt(0)));
 
 export const keyName = base64 => oneLine(asText(fromBase64(base64)));
 

@@ -4,10 +4,11 @@
 import {job} from "./api.js";
 import {diffView} from "./diff.js";
 import {badge, button, code, fill, h, link, muted, notice, section, table} from "./dom.js";
-import {count, fromBase64, keyName, oneLine, plural, size, time} from "./format.js";
+import {count, fromBase64, keyName, oneLine, plural, sentence, size, time} from "./format.js";
 import {problem} from "./panel.js";
 import {restoreDeleted, restoreVersion} from "./restore.js";
 import {mayEdit} from "./samples.js";
+import {serverLink} from "./servers.js";
 import {readable} from "./urlname.js";
 
 /**
@@ -24,7 +25,12 @@ import {readable} from "./urlname.js";
  * @typedef {Authorship & {type: string, data: string | null, acl?: string[]}} Version
  * @typedef {Authorship & {root: string, count: number, before: string}} Deletion
  * @typedef {Authorship & {type: string, path: string}} ChildChange
+ * @typedef {{root: string, count: number, first: string, last: string}} RevisionRow
+ * @typedef {{deletions: RevisionRow[], compacted?: string, earlier?: string}} Revisions
+ * @typedef {{until?: string, untilRevision?: string}} Position
  * @typedef {object} Answer
+ * @property {Revisions} [revisions]
+ * @property {string} [findClients]
  * @property {Version[]} versions
  * @property {Deletion[]} deletions
  * @property {ChildChange[]} [children]
@@ -53,9 +59,9 @@ const types = {
  */
 export function historyView(item, signal) {
   const element = h("div.stack.history", {});
-  const again = button("Search again", () => search(""));
-  /** @param {string} until */
-  const search = async until => {
+  const again = button("Search again", () => search({}));
+  /** @param {Position} position */
+  const search = async position => {
     const cancel = new AbortController();
     const progress = muted("Searching this server's logs…");
     fill(
@@ -71,7 +77,7 @@ export function historyView(item, signal) {
       /** @type {Answer} */
       const answer = await job(
         `${item.api}/history`,
-        {name: item.name, until},
+        {name: item.name, ...position},
         AbortSignal.any([signal, cancel.signal]),
         read =>
           fill(progress, read ? `${count(read)} records read…` : "Waiting for another search…"),
@@ -84,34 +90,46 @@ export function historyView(item, signal) {
       fill(element, why, h("div", {}, again));
     }
   };
-  search("");
+  search({});
   return element;
 }
 
 /**
  * @param {Item} item
  * @param {Answer} answer
- * @param {(until: string) => void} search
+ * @param {(position: Position) => void} search
  */
 function results(item, answer, search) {
-  /** @param {string} [until] */
-  const earlier = until =>
+  /** @type {(until?: string, field?: keyof Position) => unknown} */
+  const earlier = (until, field = "until") =>
     until &&
     h(
       "div",
       {},
-      button("Show earlier", () => search(until)),
+      button("Show earlier", () => search({[field]: until})),
     );
+  const kept = answer.revisions;
   const onlyRequests = [...answer.versions, ...answer.deletions].some(c => c.condition);
+  const ofPrefix = item.api === "etcd" && item.name !== "" ? " with this prefix" : "";
   return [
-    answer.notes?.map(text => notice(oneLine(text), "warn")),
+    answer.notes?.map(text => notice(sentence(text), "warn")),
+    kept &&
+      section(
+        `Deleted keys${ofPrefix}`,
+        revisions(item, kept),
+        earlier(kept.earlier, "untilRevision"),
+      ),
     onlyRequests &&
       muted(
-        "This server cannot replay the full key history. These entries are requests, which may " +
-          "have had no effect. Restoring a deleted range requires a backup.",
+        "The logs do not show all effects, so entries below may be requests that changed nothing.",
       ),
-    (answer.deletions.length > 0 || item.name === "") &&
-      section("Deletions", deletions(item, answer.deletions), earlier(answer.earlierDeletions)),
+    (answer.deletions.length > 0 || (item.name === "" && !kept)) &&
+      section(
+        `Deletions${ofPrefix}${kept ? " in the logs" : ""}`,
+        deletions(item, answer.deletions),
+        earlier(answer.earlierDeletions),
+      ),
+    answer.findClients && muted(oneLine(answer.findClients)),
     answer.children &&
       section("Children", children(answer.children), earlier(answer.earlierChildren)),
     item.name !== "" && versions(item, answer.versions),
@@ -125,12 +143,15 @@ const detail = text => text && h("small.below", {}, oneLine(text));
 /** @param {Authorship} c */
 const when = c => [h("span.nowrap", {}, time(c.time)), detail(c.zxid)];
 
+/** @param {string} id */
+const via = id => h("small.below", {}, "via ", serverLink(id, `server ${id}`));
+
 /** @param {Authorship} c */
 function who(c) {
   const names = [...(c.users ?? []), ...(c.addresses ?? [])];
   return [
     names.length > 0 ? names.map(name => h("code.below", {}, oneLine(name))) : "–",
-    detail(c.session ?? (c.server && `via server ${c.server}`)),
+    c.session ? detail(c.session) : c.server && via(c.server),
   ];
 }
 
@@ -145,6 +166,29 @@ function children(all) {
   return h("div.scroll", {}, table(["Time", "Change", "Child", "By"], rows.reverse()));
 }
 
+/** @type {(item: Item, source: import("./restore.js").Source) => unknown} */
+const undo = (item, source) => mayEdit() && button("Undo…", () => restoreDeleted(item, source));
+
+/**
+ * revisions lists the deletions that the key space still has.
+ * @param {Item} item
+ * @param {Revisions} kept
+ */
+function revisions(item, {deletions, compacted}) {
+  const rows = deletions.map(({root, count, first, last}) => [
+    first === last ? first : `${first} to ${last}`,
+    [code(keyName(root)), detail(plural(count, "key"))],
+    undo(item, {root, revisions: `${first}..${last}`}),
+  ]);
+  const limit = compacted
+    ? ` Deletions up to revision ${compacted} are compacted: to undo them, use a backup.`
+    : "";
+  return [
+    h("div.scroll", {}, table(["Revision", "Deleted", ""], rows.reverse())),
+    muted(`The key space has no times or clients. Keys with a lease are omitted.${limit}`),
+  ];
+}
+
 /**
  * @param {Item} item
  * @param {Deletion[]} all
@@ -157,7 +201,7 @@ function deletions(item, all) {
     when(d),
     [code(nameOf(d.root)), detail(plural(d.count, d.condition ? "request" : noun))],
     who(d),
-    mayEdit() && !d.condition && button("Undo…", () => restoreDeleted(item, d.root, d.before)),
+    !d.condition && undo(item, {root: d.root, zxid: d.before}),
   ]);
   return h("div.scroll", {}, table(["Time", "Deleted", "By", ""], rows.reverse()));
 }

@@ -2,6 +2,7 @@
 
 import {call} from "./api.js";
 import {createDialog, dataView, deleteDialog, editDialog} from "./data.js";
+import {isConflict} from "./dialog.js";
 import {
   address,
   button,
@@ -14,11 +15,21 @@ import {
   searchForm,
 } from "./dom.js";
 import {count, duration, fromBase64, keyName, toBase64, utf8} from "./format.js";
-import {listBox, load, pagedList} from "./panel.js";
+import {listBox, load, pagedList, stale} from "./panel.js";
 import {mayEdit} from "./samples.js";
 import {detailsCard} from "./tabs.js";
 
 const encode = text => toBase64(utf8(text));
+
+// keyOf also accepts a key that the user has typed into the URL as text.
+function keyOf(item) {
+  try {
+    if (btoa(atob(item)) === item) return item;
+  } catch {
+    // It is not base64.
+  }
+  return encode(item);
+}
 
 export async function keysPage(signal) {
   await call("etcd/check");
@@ -30,16 +41,18 @@ export async function keysPage(signal) {
 
   const mark = () => markCurrent(list, address("etcd", selected));
   const drawList = () => {
-    const query = {prefix: encode(prefix.value), text: encode(text.value)};
+    const query = {prefix: encode(prefix.value), text: encode(text.value.trim())};
     load(
       list,
       pagedList(
         page => call("etcd/list", {...query, after: page?.last}),
         key => h("li.entry", {}, link("etcd", key, keyName(key))),
       ),
-    ).then(mark);
+    );
   };
-  const select = key => {
+  new MutationObserver(mark).observe(list, {childList: true, subtree: true});
+  const select = item => {
+    const key = keyOf(item);
     selected = key;
     mark();
     details.show({api: "etcd", name: key, changed: () => changed(key)}, () => {
@@ -72,19 +85,26 @@ export async function keysPage(signal) {
 async function describe(key, changed) {
   if (!key)
     return h("p.empty", {}, "Select a key to see its value. Deleted keys are under History.");
-  const kv = await call("etcd/get", {key});
+  const reload = () => call("etcd/get", {key});
+  const kv = await reload();
   const name = keyName(key);
-  const bytes = fromBase64(kv.data);
-  const change = (name, data, next) =>
-    call(name, {key, revision: kv.revision, data}).then(() => changed(next));
+  const change = (api, data, {revision}, next) =>
+    call(api, {key, revision, data}).then(
+      () => changed(next),
+      error => {
+        if (isConflict(error)) changed(key);
+        throw error;
+      },
+    );
+  const save = (data, old) => change("etcd/put", data, old, key);
   return [
+    h("div.stale", {}, stale(Date.now(), () => changed(key))),
     h(
       "div.row",
       {},
-      button("Reload", () => changed(key)),
       mayEdit() && [
-        button("Edit", () => editDialog(name, bytes, data => change("etcd/put", data, key))),
-        button("Delete", () => deleteDialog(name, () => change("etcd/delete", null, ""))),
+        button("Edit", () => editDialog(name, kv, save, reload)),
+        button("Delete", () => deleteDialog(name, () => change("etcd/delete", null, kv, ""))),
       ],
     ),
     facts({
@@ -94,6 +114,6 @@ async function describe(key, changed) {
       Lease: kv.lease && code(kv.lease),
       "Expires in": kv.ttl && duration(1000 * kv.ttl),
     }),
-    dataView(bytes),
+    dataView(fromBase64(kv.data)),
   ];
 }

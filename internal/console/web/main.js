@@ -1,6 +1,6 @@
 // Shows the page that the URL names: #PAGE or #PAGE/ITEM.
 
-import {signedIn, signIn, signOut} from "./account.js";
+import "./account.js";
 import {changesPage} from "./changes.js";
 import {fill, h, markCurrent, update} from "./dom.js";
 import {eventsPage} from "./events.js";
@@ -27,8 +27,8 @@ const pages = new Map(
   }),
 );
 const main = document.querySelector("main");
-const account = document.getElementById("account");
 let current;
+let accountChanged = false;
 
 async function openPage(name, signal) {
   try {
@@ -41,19 +41,36 @@ async function openPage(name, signal) {
 async function route(reopen) {
   const [, wanted, item] = /^#?([^/]*)\/?(.*)/.exec(location.hash);
   const name = pages.has(wanted) ? wanted : "overview";
-  if (reopen || name !== current.name) {
-    current?.end.abort();
+  const stays = name === current?.name;
+  const searches = reopen && stays ? searchFields().map(field => field.value) : [];
+  if (reopen || !stays) {
+    current?.end.abort(stays ? "reopen" : undefined);
     const end = new AbortController();
     current = {name, end, page: openPage(name, end.signal)};
     markCurrent(document.querySelector("nav"), `#${name}`);
     fill(main);
-    fill(document.getElementById("result"));
+    if (!stays) fill(document.getElementById("result"));
   }
   const {end, page} = current;
   const {element, select} = await page;
   if (end.signal.aborted) return;
   if (!element.isConnected) fill(main, element);
   select?.(decodeItem(item));
+  for (const [i, field] of searchFields().entries()) {
+    if (!searches[i]) continue;
+    field.value = searches[i];
+    field.form?.requestSubmit();
+  }
+}
+
+const searchFields = () => [...main.querySelectorAll("[type=search]")];
+
+// reopenForAccount waits for the dialogs, because their actions belong to the page that is open.
+function reopenForAccount() {
+  if (!accountChanged || document.querySelector("dialog")) return;
+  accountChanged = false;
+  route(true);
+  main.focus({preventScroll: true});
 }
 
 function decodeItem(item) {
@@ -68,16 +85,18 @@ function drawOtherServers() {
   for (const list of document.querySelectorAll(".others")) update(list, otherServers());
 }
 
-account.addEventListener("click", () => (signedIn() ? signOut() : signIn("znode")));
+document.querySelector("nav").addEventListener("click", ({target}) => {
+  if (target.hash === location.hash) route(true);
+});
 addEventListener("hashchange", () => {
   route(false);
   drawOtherServers();
 });
 addEventListener("account", () => {
-  fill(account, signedIn() ? "Sign out" : "Sign in");
-  route(true);
-  main.focus({preventScroll: true});
+  accountChanged = true;
+  reopenForAccount();
 });
+addEventListener("dialogclosed", reopenForAccount);
 addEventListener("sample", () => {
   const self = samples.at(-1).members.find(m => m.self);
   const name = !self

@@ -3,7 +3,8 @@
 
 import {signIn} from "./account.js";
 import {call} from "./api.js";
-import {button, code, dialog, fill, h, muted, notice, table} from "./dom.js";
+import {dialog} from "./dialog.js";
+import {button, code, h, muted, notice, report, table} from "./dom.js";
 import {count, duration, oneLine, size, time} from "./format.js";
 import {mayEdit} from "./samples.js";
 import {notes} from "./servers.js";
@@ -18,17 +19,6 @@ import {readable} from "./urlname.js";
 /** @param {Client} client */
 const nameOf = ({address, identity}) =>
   address ? `address ${address}` : `identity ${oneLine(identity)}`;
-
-/**
- * report shows a result until the user dismisses it or opens another page.
- * @param {string} text
- * @param {string} tone
- */
-function report(text, tone) {
-  const place = document.getElementById("result");
-  const dismiss = button("Dismiss", () => fill(place));
-  fill(place, h(`div.notice.row.spread.${tone}`, {}, h("p", {}, text), dismiss));
-}
 
 /**
  * give sends an order, and reports its effect and the members that do not obey.
@@ -89,6 +79,7 @@ function limitDialog({client, identity}) {
  */
 async function endDialog({session, client}, fencing) {
   const held = await call("session", {id: session}).catch(() => null);
+  if (held && !held.open) return report(`Session ${session} is no longer open.`, "warn");
   /** @type {string[]} */
   const paths = held?.ephemerals.items ?? [];
   const rows = paths.map(path => [code(readable(path))]);

@@ -2,8 +2,9 @@
 // The dialogs that restore a version or a deleted subtree, after a preview.
 
 import {call, job} from "./api.js";
+import {previewDialog} from "./dialog.js";
 import {diffView} from "./diff.js";
-import {code, fill, h, muted, previewDialog, table} from "./dom.js";
+import {code, fill, h, muted, report, table} from "./dom.js";
 import {count, decode, fromBase64, keyName, plural, time} from "./format.js";
 
 /**
@@ -14,7 +15,8 @@ import {count, decode, fromBase64, keyName, plural, time} from "./format.js";
  * @typedef {{items: {name: string, text: string}[], more: boolean}} Steps
  * @typedef {{created: number, differing: number, ephemerals: number}} Counts
  * @typedef {Counts & {steps: Steps, failures: Steps}} Answer
- * @typedef {import("./dom.js").Preview} Preview
+ * @typedef {import("./dialog.js").Preview} Preview
+ * @typedef {{root: string, zxid?: string, revisions?: string}} Source
  */
 
 /** @type {Record<string, string>} */
@@ -31,19 +33,18 @@ function stepsTable({items, more}) {
 }
 
 /**
- * previewSubtree finds what a restore would create. If zxid is the range of a series of deletions,
- * that is what the series deleted below root. Otherwise it is the znode root of that state.
+ * previewSubtree finds what a restore would create. For a range of zxids or revisions, that is what
+ * a series of deletions deleted below root. For one zxid, it is the znode root of that state.
  * @param {Item} item
- * @param {string} root
- * @param {string} zxid
+ * @param {Source} source
  * @param {AbortSignal} signal
  * @returns {Promise<Preview>}
  */
-async function previewSubtree(item, root, zxid, signal) {
+async function previewSubtree(item, source, signal) {
   const [name, noun] = [`${item.api}/restore`, item.api === "etcd" ? "key" : "znode"];
   /** @type {Answer} */
-  const plan = await job(name, {root, zxid, alone: true, preview: true}, signal);
-  const state = zxid.includes("..") ? "the deletion" : `zxid ${zxid}`;
+  const plan = await job(name, {...source, alone: true, preview: true}, signal);
+  const state = source.zxid?.includes("..") === false ? `zxid ${source.zxid}` : "the deletion";
   const summary = `This creates ${plural(plan.created, noun)} as of ${state}.`;
   const content = h(
     "div.stack",
@@ -54,10 +55,17 @@ async function previewSubtree(item, root, zxid, signal) {
     stepsTable(plan.failures),
     stepsTable(plan.steps),
   );
-  const action = async () => {
+  /** @param {() => void} allowCancel */
+  const action = async allowCancel => {
+    allowCancel();
     /** @type {Answer} */
-    const done = await job(name, {root, zxid, alone: true}, signal).finally(item.changed);
-    if (done.failures.items.length === 0) return;
+    const done = await job(name, {...source, alone: true}, signal).finally(() => {
+      item.changed();
+      if (signal.aborted) report("The restore was cancelled, and may be incomplete.", "warn");
+    });
+    if (done.failures.items.length === 0) {
+      return report(`Restored ${plural(done.created, noun)}.`, "good");
+    }
     fill(content, stepsTable(done.failures));
     throw new Error(`The restore is incomplete. It created ${plural(done.created, noun)}.`);
   };
@@ -67,12 +75,11 @@ async function previewSubtree(item, root, zxid, signal) {
 
 /**
  * @param {Item} item
- * @param {string} root
- * @param {string} zxid
+ * @param {Source} source
  */
-export function restoreDeleted(item, root, zxid) {
-  previewDialog(`Restore ${keyName(root)}`, "Restore", signal =>
-    previewSubtree(item, root, zxid, signal),
+export function restoreDeleted(item, source) {
+  previewDialog(`Restore ${keyName(source.root)}`, "Restore", signal =>
+    previewSubtree(item, source, signal),
   );
 }
 
@@ -90,7 +97,7 @@ export function restoreVersion(item, version) {
     });
     if (!now && version.type === "snapshot") throw new Error("Undo the deletion first.");
     // A deleted znode also needs its ACL, its type and its parents.
-    if (!now && !isKey) return previewSubtree(item, item.name, version.zxid, signal);
+    if (!now && !isKey) return previewSubtree(item, {root: item.name, zxid: version.zxid}, signal);
     const effect = now ? "replaces the current data" : "becomes a new key without a lease";
     const edit = {...target, data: version.data, mzxid: now?.mzxid, revision: now?.revision};
     return {
@@ -98,7 +105,11 @@ export function restoreVersion(item, version) {
         h("p", {}, `The data from ${time(version.time)} ${effect}.`),
         diffView(fromBase64(now?.data), fromBase64(version.data)),
       ],
-      action: () => call(isKey ? "etcd/put" : "znode/set", edit).then(item.changed),
+      action: async () => {
+        await call(isKey ? "etcd/put" : "znode/set", edit);
+        item.changed();
+        report(`Restored the data from ${time(version.time)}.`, "good");
+      },
     };
   });
 }

@@ -1,8 +1,7 @@
 // Links to the consoles of the other servers.
 
-import {signIn} from "./account.js";
-import {button, h} from "./dom.js";
-import {oneLine} from "./format.js";
+import {h, signInButton} from "./dom.js";
+import {oneLine, sentence} from "./format.js";
 import {samples} from "./samples.js";
 
 const members = () => samples.at(-1)?.members ?? [];
@@ -18,6 +17,9 @@ export const otherServers = () =>
     .filter(m => m.console && !m.self)
     .map(m => serverLink(m.id, `Server ${m.id}`));
 
+// kindFor returns the kind of credentials for which a note asks, if it does.
+const kindFor = text => (text.includes("etcd user") ? "etcd" : /sign in/i.test(text) && "znode");
+
 // notes shows why something is missing.
 export function notes(all) {
   const note = n =>
@@ -25,8 +27,8 @@ export function notes(all) {
       "p.notice.warn",
       {},
       n.server && [serverLink(n.server, `Server ${n.server}`), ": "],
-      oneLine(n.text).replace(/\.?$/, ". "),
-      n.text.includes("etcd user") && button("Sign in", () => signIn("etcd")),
+      (n.server ? oneLine(n.text) : sentence(n.text)).replace(/\.?$/, ". "),
+      kindFor(n.text) && signInButton(kindFor(n.text)),
     );
   return h("div.stack", {}, all?.map(note));
 }

@@ -5,18 +5,21 @@ import {
   address,
   badge,
   code,
+  fill,
   h,
   link,
   markCurrent,
   muted,
+  notice,
   searchField,
   searchForm,
   section,
   table,
+  update,
 } from "./dom.js";
 import {count, duration, oneLine, plural} from "./format.js";
 import {clientActions} from "./orders.js";
-import {listBox, load, repeat} from "./panel.js";
+import {isAimedAt, listBox, listInterval, problem, repeat} from "./panel.js";
 import {notes} from "./servers.js";
 import {readable} from "./urlname.js";
 
@@ -27,22 +30,46 @@ export function sessionsPage(signal) {
   let selected = "";
 
   const mark = () => markCurrent(list, address("sessions", selected));
-  const drawList = () => load(list, sessions(text.value)).then(mark);
+  const drawList = keepCurrent(list, signal, () => sessions(text.value.trim()));
+  const drawDetails = keepCurrent(details, signal, () => describe(selected));
   const select = id => {
     selected = id;
     mark();
-    load(details, describe(id));
+    fill(details);
+    drawDetails();
   };
-  const reload = () => drawList().then(() => select(selected));
-  addEventListener("order", reload, {signal});
-  repeat(signal, 2000, () => list.querySelector(".ending") && reload());
+  new MutationObserver(mark).observe(list, {childList: true, subtree: true});
+  addEventListener("order", () => [drawList(), drawDetails()], {signal});
   drawList();
   const left = h("section.card.stack", {}, searchForm("Search", drawList, text), list);
   return {element: h("div.split.wide", {}, left, details), select};
 }
 
+// keepCurrent returns a function that starts to fill an element, again and again.
+function keepCurrent(element, pageEnd, content) {
+  let running;
+  return () => {
+    running?.abort();
+    running = new AbortController();
+    const signal = AbortSignal.any([pageEnd, running.signal]);
+    let isFirst = true;
+    repeat(signal, listInterval, async () => {
+      const began = Date.now();
+      const parts = await content().catch(problem);
+      if (signal.aborted || (!isFirst && isAimedAt(element))) return;
+      isFirst = false;
+      const focused = element.querySelector("a:focus")?.href;
+      update(element, [parts].flat(Infinity).filter(Boolean));
+      const links = [...element.querySelectorAll("a")];
+      links.find(a => a.href === focused)?.focus({preventScroll: true});
+      // All members list their connections for this, which can take long.
+      await new Promise(resolve => setTimeout(resolve, 3 * (Date.now() - began)));
+    });
+  };
+}
+
 function client(s) {
-  if (s.ending) return badge("ending", "warn.ending");
+  if (s.ending) return badge("ending", "warn");
   if (!s.client) return muted("no connection found");
   const server = s.server && h("small.below", {}, `on server ${s.server}`);
   return [code(oneLine(s.client)), " ", s.secure && badge("TLS"), server];
@@ -60,7 +87,7 @@ async function sessions(text) {
   const total = `${plural(page.total, "session")} in total, ${count(page.here)} on this server.`;
   const hidden = page.hidden > 0 ? ` Sign in to see ${count(page.hidden)} more.` : "";
   return [
-    muted(total + hidden),
+    h("div.stale.muted", {}, total + hidden),
     page.notes && [muted("Client details are missing from some servers:"), notes(page.notes)],
     table(
       ["Session", "Client", "Ephemerals", "Requests", "Timeout", "Connected", ""],
@@ -72,12 +99,17 @@ async function sessions(text) {
 
 async function describe(id) {
   if (!id) return h("p.empty", {}, "Select a session to see its ephemeral znodes and its watches.");
-  const {owner, notes: missing, ephemerals, watches} = await call("session", {id});
+  const {open, owner, notes: missing, ephemerals, watches} = await call("session", {id});
+  const title = h("h2", {}, code(oneLine(id)));
+  const client = [h("p", {}, "Client: ", oneLine(owner)), missing && notes(missing)];
+  if (!open) {
+    const text = "This session is not open: it has expired, was closed, or never existed.";
+    return [title, notice(text, "warn"), client];
+  }
   const znode = path => link("znodes", path, readable(path));
   return [
-    h("div.row", {}, h("h2", {}, code(id)), clientActions({session: id})),
-    h("p", {}, "Client: ", oneLine(owner)),
-    missing && notes(missing),
+    h("div.row", {}, title, clientActions({session: id})),
+    client,
     section(
       "Ephemeral znodes",
       table(

@@ -5,6 +5,9 @@ import {button, code, fill, h} from "./dom.js";
 import {keyName} from "./format.js";
 import {historyView} from "./history.js";
 
+// resumed is the tab of a page that is opened again, as after a sign-in.
+let resumed = "Now";
+
 /**
  * detailsCard returns the card, and a function that shows an item in it. Another item begins with
  * the present, because a search of the history is costly.
@@ -13,6 +16,10 @@ import {historyView} from "./history.js";
 export function detailsCard(pageEnd) {
   const element = h("section.card.stack", {id: "details"});
   let tabEnd = new AbortController();
+  let openTab = "Now";
+  pageEnd.addEventListener("abort", () => {
+    resumed = pageEnd.reason === "reopen" ? openTab : "Now";
+  });
   /**
    * @param {import("./restore.js").Item} item
    * @param {(signal: AbortSignal) => Element} present
@@ -23,6 +30,7 @@ export function detailsCard(pageEnd) {
     const tabs = ["Now", "History"].map(name => button(name, () => open(name)));
     /** @param {string} name */
     const open = name => {
+      [openTab, resumed] = [name, "Now"];
       tabEnd.abort();
       tabEnd = new AbortController();
       const signal = AbortSignal.any([pageEnd, tabEnd.signal]);
@@ -31,7 +39,7 @@ export function detailsCard(pageEnd) {
     };
     const title = h("h2", {}, item.name ? code(label) : "All keys");
     fill(element, h("div.row.tabs", {}, title, tabs), content);
-    open("Now");
+    open(resumed);
   };
   return {element, show};
 }

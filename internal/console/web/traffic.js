@@ -4,7 +4,7 @@ import {call} from "./api.js";
 import {badge, button, code, h, muted, table, update} from "./dom.js";
 import {clock, count, oneLine, size} from "./format.js";
 import {clientActions, limitsCard} from "./orders.js";
-import {problem, repeat} from "./panel.js";
+import {isAimedAt, problem, repeat} from "./panel.js";
 import {notes, serverLink} from "./servers.js";
 
 const orders = {load: "Load", requests: "Requests", bytes: "Bytes", events: "Watch events"};
@@ -29,11 +29,6 @@ const columns = {
   When: when,
   "": clientActions,
 };
-
-// isAimedAt reports whether the user is about to press a button of a row, which must then stay.
-const isAimedAt = element =>
-  element.querySelector(".rates button:is(:active, :focus-visible)") !== null ||
-  (matchMedia("(hover)").matches && element.querySelector(".rates button:hover") !== null);
 
 function rowsTable(rows, first, second, past) {
   const headings = [first, second, "Requests/s", "Bytes/s", "Events/s", "Operation"];

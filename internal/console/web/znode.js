@@ -18,15 +18,12 @@ import {urlView} from "./urlname.js";
  * @property {number} children
  * @property {string} czxid
  * @property {string} mzxid
- * @property {string} pzxid
  * @property {number} ctime
  * @property {number} mtime
  * @property {string} [owner]
  * @property {import("./acl.js").Entry[]} [acl]
  * @property {{items: {session: string, kind: string}[], more: boolean}} [watches] only for administrators
- * @typedef {object} Page
- * @property {(path: string) => void} changed Selects a znode after the user's change.
- * @property {(path: string, children?: number) => void} childrenChanged
+ * @typedef {(path: string) => void} Changed Selects a znode after the user's change.
  */
 
 /** @param {string} path */
@@ -38,37 +35,32 @@ const session = id => link("sessions", id, id);
 /**
  * znodeView asks for a znode every second. A watch would need a session, and miss changes of ACLs.
  * @param {string} path
- * @param {Page} page
+ * @param {Changed} changed
  * @param {AbortSignal} signal
  */
-export function znodeView(path, page, signal) {
+export function znodeView(path, changed, signal) {
   const element = h("div.stack", {});
   const [above, data, below] = [0, 1, 2].map(() => h("div.stack", {}));
   const refused = new AbortController();
   /** @type {Znode} */
   let node;
-  let isMissing = false;
 
   /** @param {Znode} next */
   const draw = next => {
     if (next.mzxid === node?.mzxid) next.data = node.data;
     else
       fill(data, dataView(fromBase64(next.data), data.querySelector("[data-chosen]")?.textContent));
-    if (isMissing) page.childrenChanged(parentOf(path));
-    else if (node && next.pzxid !== node.pzxid) page.childrenChanged(path, next.children);
-    [node, isMissing] = [next, false];
-    update(above, [h("div.row", {}, mayEdit() && actions(path, () => node, page)), stat(node)]);
+    node = next;
+    update(above, [h("div.row", {}, mayEdit() && actions(path, () => node, changed)), stat(node)]);
     update(below, [section("ACL", aclTable(node.acl ?? [])), watches(node)]);
     if (!element.contains(data)) fill(element, above, urlView(path), data, below);
   };
   /** @param {Error & {status?: number, signIn?: string}} error */
   const fail = error => {
     if (error.signIn) refused.abort(); // each refusal is a line in the audit log
-    if (error.status === 404 && node && !isMissing) page.childrenChanged(parentOf(path));
-    isMissing = error.status === 404;
     const missing = "This znode does not exist. If it was deleted, restore it from History.";
     const failure = error.signIn ? problem(error) : notice(error.message);
-    update(element, [isMissing ? h("p.empty", {}, missing) : failure]);
+    update(element, [error.status === 404 ? h("p.empty", {}, missing) : failure]);
   };
   repeat(AbortSignal.any([signal, refused.signal]), 1000, () =>
     call("znode/get", {path, known: node?.mzxid}).then(draw, fail),
@@ -100,15 +92,12 @@ function watches({watches: all}) {
  * that it cannot overwrite a later change.
  * @param {string} path
  * @param {() => Znode} shown
- * @param {Page} page
+ * @param {Changed} changed
  */
-function actions(path, shown, {changed}) {
-  const edit = () => {
-    const {data, mzxid} = shown();
-    /** @param {string} data */
-    const save = data => call("znode/set", {path, mzxid, data}).then(() => changed(path));
-    editDialog(path, fromBase64(data), save);
-  };
+function actions(path, shown, changed) {
+  const reload = () => call("znode/get", {path});
+  /** @type {(data: string, old: Znode) => Promise<void>} */
+  const save = (data, {mzxid}) => call("znode/set", {path, mzxid, data}).then(() => changed(path));
   const remove = () => {
     const {mzxid} = shown();
     deleteDialog(path, () =>
@@ -124,8 +113,8 @@ function actions(path, shown, {changed}) {
   /** @type {(path: string, data: string) => Promise<void>} */
   const create = (path, data) => call("znode/create", {path, data}).then(() => changed(path));
   return [
-    button("Edit", edit),
-    button("Edit ACL", async () => (await aclDialog(path, shown())) && changed(path)),
+    button("Edit", () => editDialog(path, shown(), save, reload)),
+    button("Edit ACL", () => aclDialog(path, shown(), () => changed(path))),
     !shown().owner && button("Add child", () => createDialog(child, create)),
     shown().children === 0 && button("Delete", remove),
   ];

@@ -8,7 +8,6 @@ import {detailsCard} from "./tabs.js";
 import {isURL, readable} from "./urlname.js";
 import {parentOf, znodeView} from "./znode.js";
 
-const pageSize = 200;
 const maxSoughtPages = 50;
 const lastPath = page => page?.items.at(-1).path;
 
@@ -17,7 +16,6 @@ export async function znodesPage(signal) {
   const open = new Set(["/"]);
   const list = listBox();
   const details = detailsCard(signal);
-  const branches = new Map();
   const text = searchField("Part of a path or of data");
   let selected;
   let sought; // the selected path, until the list has been scrolled to it
@@ -29,10 +27,10 @@ export async function znodesPage(signal) {
     sought = undefined;
     reveal(list, current);
   };
-  const drawList = () =>
-    load(list, text.value ? search(text.value) : tree(open, branches, mark, () => sought)).then(
-      mark,
-    );
+  const drawList = () => {
+    const wanted = text.value.trim();
+    load(list, wanted ? search(wanted) : tree(open, () => sought));
+  };
   const select = (item, reload = false) => {
     selected = sought = item || "/";
     for (let p = parentOf(selected); p !== "/"; p = parentOf(p)) open.add(p);
@@ -43,13 +41,13 @@ export async function znodesPage(signal) {
     const znode = {api: "znode", name: toBase64(utf8(path)), changed: () => changed(path)};
     const name = path.split("/").at(-1);
     const title = readable(isURL(name) ? name : path);
-    details.show(znode, end => znodeView(path, {changed, childrenChanged}, end), title);
+    details.show(znode, end => znodeView(path, changed, end), title);
   };
-  const childrenChanged = (path, children) => branches.get(path)?.(children);
   const changed = path => {
     history.replaceState(null, "", address("znodes", path));
     select(path, true);
   };
+  new MutationObserver(mark).observe(list, {childList: true, subtree: true});
   const left = h("section.card.stack", {}, searchForm("Search", drawList, text), list);
   return {element: h("div.split", {}, left, details.element), select};
 }
@@ -77,7 +75,8 @@ async function childrenOf(path, sought, render) {
     exists ??= !(await call("znode/get", {path: child}).then(() => false, isMissing));
     return exists;
   };
-  return pagedList(page => call("znode/list", {path, after: lastPath(page)}), render, needsMore);
+  const next = page => call("znode/list", {path, after: lastPath(page)});
+  return pagedList(next, render, {needsMore, isLive: true});
 }
 
 function note(node) {
@@ -113,54 +112,41 @@ async function search(text) {
   return [notice(gap, "warn"), found];
 }
 
-// tree shows the children of the paths in the set open. It calls drawn after it has added some.
-// branches gets a function for each path that updates its children, and takes their number.
+// tree shows the children of the paths in the set open.
 // sought returns the path that must be in the list, if there is one.
-async function tree(open, branches, drawn, sought) {
-  const children = path => childrenOf(path, sought(), branch);
-  const drawBelow = (below, path) =>
-    load(below, open.has(path) ? children(path) : Promise.resolve()).then(drawn);
-  // A list in which the user has asked for further pages stays as it is.
-  const refresh = async (below, path) => {
-    if (below.firstChild?.childElementCount > pageSize + 1) return;
-    const focused = below.querySelector("a:focus")?.href;
-    await drawBelow(below, path);
-    if (document.activeElement !== document.body) return;
-    [...below.querySelectorAll("a")].find(a => a.href === focused)?.focus({preventScroll: true});
+async function tree(open, sought) {
+  const updaters = new WeakMap();
+  const children = path => childrenOf(path, sought(), render);
+  const render = (node, old) => {
+    const element = old ?? branch(node);
+    updaters.get(element)(node);
+    return element;
   };
-  const branch = node => {
-    const name = node.path.split("/").at(-1);
+  const branch = ({path}) => {
+    const name = path.split("/").at(-1);
     const below = h("div", {});
+    let shown; // the znode as it was last listed
     const draw = () => {
-      toggle.setAttribute("aria-expanded", open.has(node.path));
-      drawBelow(below, node.path);
+      toggle.setAttribute("aria-expanded", open.has(path));
+      if (open.has(path) && shown.children > 0) load(below, children(path));
+      else load(below, Promise.resolve());
     };
     const onclick = () => {
-      if (!open.delete(node.path)) open.add(node.path);
+      if (!open.delete(path)) open.add(path);
       draw();
     };
-    const toggle = h("button.toggle", {
-      "aria-label": `Children of ${name}`,
-      "aria-expanded": String(open.has(node.path)),
-      disabled: node.children === 0 && "",
-      tabindex: -1,
-      onclick,
+    const label = `Children of ${name}`;
+    const toggle = h("button.toggle", {"aria-label": label, tabindex: -1, onclick});
+    const row = entry({path}, name, toggle);
+    const element = h("li", {}, row, below);
+    updaters.set(element, node => {
+      const before = shown;
+      shown = node;
+      toggle.disabled = node.children === 0;
+      if (!before || note(before) !== note(node)) fill(row.lastChild, note(node));
+      if (!before || (before.children === 0) !== (node.children === 0)) draw();
     });
-    const row = entry(node, name, toggle);
-    branches.set(node.path, async known => {
-      const ask = () => call("znode/get", {path: node.path}).catch(() => null);
-      const children = known ?? (await ask())?.children;
-      if (children === undefined) return branches.get(parentOf(node.path))?.();
-      toggle.disabled = children === 0;
-      below.hidden = children === 0;
-      fill(row.lastChild, note({...node, children}));
-      refresh(below, node.path);
-    });
-    if (open.has(node.path) && node.children > 0) draw();
-    return h("li", {}, row, below);
+    return element;
   };
-  branches.clear();
-  const top = h("div", {}, await children("/"));
-  branches.set("/", () => refresh(top, "/"));
-  return [entry({path: "/"}, "/"), top];
+  return [entry({path: "/"}, "/"), await children("/")];
 }
