@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,8 @@ type fixture struct {
 	t   *testing.T
 	web *httptest.Server
 	zk  *client.Client // has the identity of asOwner
+
+	node *etcdNode
 }
 
 type (
@@ -44,11 +47,24 @@ var (
 	creatorACL = []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}}
 )
 
-type etcdNode struct{ *server.Server }
+type etcdNode struct {
+	*server.Server
+	watchedOldValues atomic.Bool
+}
 
-func (n etcdNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }
-func (n etcdNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
-func (n etcdNode) Metrics(io.Writer) error      { return nil }
+func (n *etcdNode) OpenWatches() gateway.Watches { return etcdWatches{n.Server.OpenWatches(), n} }
+func (n *etcdNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
+func (*etcdNode) Metrics(io.Writer) error        { return nil }
+
+type etcdWatches struct {
+	gateway.Watches
+	node *etcdNode
+}
+
+func (w etcdWatches) Create(r *pb.WatchCreateRequest) {
+	w.node.watchedOldValues.CompareAndSwap(false, r.PrevKv)
+	w.Watches.Create(r)
+}
 
 func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	c := conf.Default()
@@ -64,11 +80,11 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	require.NoError(t, err)
 	f.Server, err = server.New(server.Options{Config: c, Log: f.Log, Authority: keeper.Authority})
 	require.NoError(t, err)
-	node := etcdNode{f.Server}
+	f.node = &etcdNode{Server: f.Server}
 	api, err := gateway.New(gateway.Options{
-		Node:           node,
+		Node:           f.node,
 		Log:            f.Log,
-		Authenticator:  keeper.Authenticator(node),
+		Authenticator:  keeper.Authenticator(f.node),
 		RequestTimeout: time.Minute,
 		Audit:          f.Server.AuditLog(),
 	})

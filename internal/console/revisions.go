@@ -81,9 +81,10 @@ func (c *console) eachDeletedKey(
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(j.ctx)
 	defer cancel()
+	// With PrevKv, all values that one revision has deleted would be in memory together.
+	reader := keyReader{ctx, pb.NewKVClient(c.Etcd)}
 	q := &pb.WatchCreateRequest{
 		StartRevision: first,
-		PrevKv:        true,
 		Filters:       []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
 	}
 	watch, err := c.openWatch(ctx, prefix, q)
@@ -111,13 +112,13 @@ func (c *console) eachDeletedKey(
 			return nil
 		}
 		for _, e := range resp.Events {
-			switch {
-			case e.Kv.ModRevision > last:
+			key, revision := string(e.Kv.Key), e.Kv.ModRevision
+			if revision > last {
 				return nil
-			case e.PrevKv == nil:
-				return errCompacted
-			case e.PrevKv.Lease == 0:
-				err = f(string(e.Kv.Key), e.Kv.ModRevision)
+			}
+			old, err := timetravel.DeletedAt(revision).Read(reader, key)
+			if err == nil && old.Lease == 0 {
+				err = f(key, revision)
 			}
 			if err := cmp.Or(err, j.pace()); err != nil {
 				return err

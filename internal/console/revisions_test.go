@@ -92,6 +92,7 @@ func TestUndoUsesTheKeySpace(t *testing.T) {
 	}
 	keys := get[keyList](f, asOwner, "etcd/list", nil).Items
 	assert.Equal(t, "[s/a s/b t/b]", fmt.Sprintf("%s", keys))
+	assert.False(t, f.node.watchedOldValues.Load(), "one revision can delete gigabytes")
 }
 
 func TestKeySpaceIsReadWithTheUsersToken(t *testing.T) {
