@@ -50,6 +50,16 @@ var (
 type etcdNode struct {
 	*server.Server
 	watchedOldValues atomic.Bool
+	afterNextWrite   atomic.Pointer[func()]
+}
+
+func (n *etcdNode) StartPropose(
+	ctx context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
+	if f := n.afterNextWrite.Swap(nil); f != nil {
+		defer (*f)()
+	}
+	return n.Server.StartPropose(ctx, r)
 }
 
 func (n *etcdNode) OpenWatches() gateway.Watches { return etcdWatches{n.Server.OpenWatches(), n} }

@@ -197,6 +197,11 @@ func (c *console) restore(
 			zap.Int64("created", done.Created),
 			zap.Int64("failed", done.Failed), zap.String("by", j.RemoteAddr), zap.Error(err))
 	}
+	if err != nil && !o.DryRun && done.Created > 0 {
+		f := *toFailure(err)
+		f.Text = fmt.Sprintf("The restore is incomplete: it created only %d. %s", done.Created, f.Text)
+		return nil, &f
+	}
 	return &restoreAnswer{
 		Created:    done.Created,
 		Differing:  done.Differing,

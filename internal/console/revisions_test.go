@@ -137,3 +137,18 @@ func TestHistorySaysWhoDeletedKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedUndoSaysThatItHasWritten(t *testing.T) {
+	f := start(t)
+	for i := range 200 { // more than fit in a transaction
+		f.put(fmt.Sprint("k", i), "")
+	}
+	f.deleteKeys("k")
+	compact := func() {
+		_, err := pb.NewKVClient(f.Etcd).Compact(t.Context(), &pb.CompactionRequest{Revision: 203})
+		assert.NoError(t, err)
+	}
+	f.node.afterNextWrite.Store(&compact)
+	f.want(asOwner, "etcd/restore", object{"root": []byte("k*"), "revisions": "202..202"},
+		200, "The restore is incomplete", "A compaction has removed")
+}
