@@ -99,7 +99,7 @@ function askForEtcd(fields, user, password) {
 function confirmUnknown(what) {
   const text =
     `This ${what} opens nothing: it belongs to no administrator or viewer, and no ACL of a znode ` +
-    "that you can list names it. It is probably wrong.";
+    "that you can list gives it extra rights. It is probably wrong.";
   return dialog(`Unknown ${what}`, notice(text, "warn"), "Sign in anyway", () => true);
 }
 
