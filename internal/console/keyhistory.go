@@ -44,8 +44,10 @@ func (c *console) auditLog(j *job, keys string) (log *dump.OwnAudit, findClients
 		return nil, "Only the audit log records the addresses of etcd clients. To see them here in " +
 			"future, set audit.enable=true and zebu.audit.file on all servers."
 	}
-	if c.Guard.Admit(j.ctx, guard.Administration, guard.NewVisit(j.Request, "")) != nil {
-		return nil, "The audit log has the addresses of etcd clients. It needs an administrator."
+	v := guard.NewVisit(j.Request, "")
+	_ = v.ReadEtcdUser(j.Request) // an invalid header names no user
+	if c.Guard.Admit(j.ctx, guard.Administration, v) != nil {
+		return nil, "Sign in as an administrator to see the clients' addresses from the audit log."
 	}
 	words := []string{keys, ui.AbsPath(c.Config.DataDir)}
 	if c.Config.DataLogDir != c.Config.DataDir {

@@ -49,7 +49,9 @@ func watchLists(t *testing.T, chromium *browser.Browser) {
 }
 
 func undoAfterPurge(t *testing.T, chromium *browser.Browser) {
-	f := start(t, withAuditFile(t))
+	f := start(t, withAuditFile(t), withAuto, func(o *Options) {
+		o.Config.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	})
 	f.put("/svc/a", "1")
 	f.put("/svc/b", "2")
 	f.purgeLogs()
@@ -57,6 +59,8 @@ func undoAfterPurge(t *testing.T, chromium *browser.Browser) {
 	b := f.open(chromium, "#etcd", 1280)
 	b.awaitText(".list", "not updating")
 	b.press("History")
+	b.awaitText(".history button.primary", "Sign in")
+	b.signIn("super", "test")
 	b.awaitText(".history", "10.0.0.7")
 	b.awaitNoText(".history", "backup")
 	b.press("Undo…")

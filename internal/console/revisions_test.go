@@ -119,10 +119,10 @@ func TestRevisionsArePaged(t *testing.T) {
 func TestHistorySaysWhoDeletedKeys(t *testing.T) {
 	toServerLog := func(o *Options) { o.Config.Audit = true }
 	for want, settings := range map[string][]func(*Options){
-		`"addresses":["10.0.0.7"]`:  {withAuditFile(t)},
-		"It needs an administrator": {withAuditFile(t), withAuto},
-		"--audit FILE":              {toServerLog},
-		"set audit.enable=true":     nil,
+		`"addresses":["10.0.0.7"]`: {withAuditFile(t)},
+		"as an administrator":      {withAuditFile(t), withAuto},
+		"--audit FILE":             {toServerLog},
+		"set audit.enable=true":    nil,
 	} {
 		f := start(t, settings...)
 		f.put("k", "")
@@ -151,4 +151,21 @@ func TestInterruptedUndoSaysThatItHasWritten(t *testing.T) {
 	f.node.afterNextWrite.Store(&compact)
 	f.want(asOwner, "etcd/restore", object{"root": []byte("k*"), "revisions": "202..202"},
 		200, "The restore is incomplete", "A compaction has removed")
+}
+
+func TestRootSeesWhoDeletedKeysIfThereIsOnlyEtcd(t *testing.T) {
+	f := start(t, withAuditFile(t), withAuto)
+	f.put("k", "")
+	f.deleteKeysFrom("10.0.0.7", "k")
+	f.enableUsers()
+	token := get[string](f, nil, "etcd/signin", object{"user": "root", "password": "pw"})
+	root := headers{tokenHeader: token, guard.EtcdUserHeader: "cm9vdDpwdw=="}
+	f.want(root, "etcd/history", named(""), 200, "!10.0.0.7")
+	inspect := f.Guard.Inspect
+	f.Guard.Inspect = func(ctx context.Context, _ guard.Need, v *guard.Visit, fs *guard.Facts) error {
+		err := inspect(ctx, guard.AllKeys, v, fs)
+		fs.OnlyEtcd = true
+		return err
+	}
+	f.want(root, "etcd/history", named(""), 200, "10.0.0.7")
 }

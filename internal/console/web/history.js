@@ -3,7 +3,19 @@
 
 import {job} from "./api.js";
 import {diffView} from "./diff.js";
-import {badge, button, code, fill, h, link, muted, notice, section, table} from "./dom.js";
+import {
+  badge,
+  button,
+  code,
+  fill,
+  h,
+  link,
+  muted,
+  notice,
+  section,
+  signInButton,
+  table,
+} from "./dom.js";
 import {count, fromBase64, keyName, oneLine, plural, sentence, size, time} from "./format.js";
 import {problem} from "./panel.js";
 import {restoreDeleted, restoreVersion} from "./restore.js";
@@ -130,6 +142,7 @@ function results(item, answer, search) {
         earlier(answer.earlierDeletions),
       ),
     answer.findClients && muted(oneLine(answer.findClients)),
+    answer.findClients?.startsWith("Sign in") && h("div", {}, signInButton("znode")),
     answer.children &&
       section("Children", children(answer.children), earlier(answer.earlierChildren)),
     item.name !== "" && versions(item, answer.versions),
