@@ -151,24 +151,25 @@ func editValues(t *testing.T, chromium *browser.Browser) {
 
 	b.navigate("znodes//text")
 	b.awaitText("pre", "two")
-	b.saveAfterConflict(func() { f.set("/text", "theirs") })
+	b.saveAfterConflict("theirs", func() { f.set("/text", "theirs") })
 	f.wantData("/text", "mine")
 	b.saveACLAfterConflict()
 	f.put("k", "old")
 	b.navigate("etcd/k")
 	b.awaitText("pre", "old")
-	b.saveAfterConflict(func() { f.put("k", "theirs") })
+	b.saveAfterConflict("deleted", func() { f.deleteKeys("k") })
+	b.saveAfterConflict("theirs", func() { f.put("k", "theirs") })
 	b.saveSlowly()
 	b.checkProblems()
 }
 
-func (tb tab) saveAfterConflict(change func()) {
+func (tb tab) saveAfterConflict(shown string, change func()) {
 	tb.press("Edit")
 	tb.setText("mine")
 	change()
 	tb.confirm("Save")
 	tb.awaitDialogs(1)
-	tb.awaitText(".conflict pre", "theirs")
+	tb.awaitText(".conflict", shown)
 	tb.awaitField("mine")
 	tb.confirm("Save")
 	tb.awaitDialogs(0)

@@ -103,9 +103,10 @@ export function editDialog(name, old, save, reload) {
     const rebase = async error => {
       if (!isConflict(error)) throw error;
       old = await reload();
-      const text =
-        "Another client changed the value, so yours was not saved. Save again to replace this:";
-      fill(theirs, notice(text, "warn"), dataView(fromBase64(old.data)));
+      const text = old.isDeleted
+        ? "Another client deleted the key. Save again to create it, without a lease."
+        : "Another client changed the value, so yours was not saved. Save again to replace this:";
+      fill(theirs, notice(text, "warn"), !old.isDeleted && dataView(fromBase64(old.data)));
     };
     const sizes = [fromBase64(old.data), data].map(bytes => size(bytes.length));
     const effect = `Replaces ${sizes[0]} with ${sizes[1]} of new data.`;

@@ -85,8 +85,9 @@ export async function keysPage(signal) {
 async function describe(key, changed) {
   if (!key)
     return h("p.empty", {}, "Select a key to see its value. Deleted keys are under History.");
-  const reload = () => call("etcd/get", {key});
-  const kv = await reload();
+  const kv = await call("etcd/get", {key});
+  const reload = () =>
+    call("etcd/get", {key}).catch(e => (e.status === 404 ? {isDeleted: true} : Promise.reject(e)));
   const name = keyName(key);
   const change = (api, data, {revision}, next) =>
     call(api, {key, revision, data}).then(
