@@ -70,6 +70,21 @@ func (w *world) numByzantine() int {
 	return n
 }
 
+// rejects reports whether the protocol refuses to commit for a Byzantine leader. Only PBFT does,
+// and not if more servers equivocate with the leader than it tolerates.
+func (w *world) rejects(leader *Server) bool {
+	if leader.byzantine == "" || w.protocol.Name() != PBFT {
+		return false
+	}
+	alike := 0
+	for _, s := range w.servers {
+		if s.byzantine == leader.byzantine {
+			alike++
+		}
+	}
+	return leader.byzantine != Equivocate || alike <= w.maxByzantine()
+}
+
 // tooManyByzantine reports whether the protocol's guarantees no longer apply. Mute servers do not
 // count: to the others they look like crashed servers, which never endanger safety.
 func (w *world) tooManyByzantine() bool {

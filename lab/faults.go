@@ -66,7 +66,8 @@ func (w *world) runStep(st *Step) {
 	if detail != "" {
 		text += ": " + w.sc.withSites(detail)
 	}
-	w.marks = append(w.marks, Mark{At: w.now - w.startTime, Text: text})
+	harmless := slices.Contains([]string{"call", "start", "heal", "burst"}, st.Verb)
+	w.mark(text, !harmless && !st.describesSites() && !strings.Contains(detail, formatServers(nil)))
 }
 
 // args are the arguments of a step. The servers are resolved when the step runs.
@@ -155,12 +156,18 @@ func (w *world) countChange(worse bool) {
 }
 
 func verbOf(st *Step) (*verb, error) {
+	var names []string
 	for _, v := range verbs() {
 		if v.name == st.Verb {
 			return &v, nil
 		}
+		names = append(names, v.name)
 	}
-	return nil, fmt.Errorf("unknown action %q", st.Verb)
+	if st.Verb == "partition" {
+		names = []string{"isolate", "cut"}
+	}
+	return nil, fmt.Errorf("unknown action %q: expected one of %s", st.Verb,
+		strings.Join(names, ", "))
 }
 
 // check returns an error if the step is not valid. Names in it must be defined by a step of the
@@ -304,7 +311,8 @@ func (w *world) resolveServers(word string, except []int) []int {
 }
 
 func (w *world) crashServers(ids []int, power bool) string {
-	w.stats.countFault(w, w.anyRuns(ids))
+	ids = slices.DeleteFunc(ids, func(id int) bool { return !w.servers[id-1].up })
+	w.stats.countFault(w, len(ids) > 0)
 	for _, id := range ids {
 		w.servers[id-1].crash(power)
 	}

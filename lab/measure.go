@@ -20,10 +20,9 @@ type collector struct {
 	byzantineViolations         int
 	ackCount, failCount         int64
 
-	noLeaderSince          Micros // when the ensemble lost its leader; -1 if it has one
-	lostEpoch              int64  // only a leader of a higher epoch ends that time
-	leaderTimeAtStart      Micros
-	leaderTimesAfterFaults []Micros
+	outage    *Outage // the current one, or nil
+	lostEpoch int64   // of the leader that it began with
+	ended     []Outage
 
 	waiting      []*Command // writes that may still wait for an answer; see isWaiting
 	newestAcked  Micros     // when the newest acknowledged write was sent
@@ -50,13 +49,12 @@ type collector struct {
 
 func (c *collector) init() {
 	c.proposals, c.probesInARow = map[entryRef]Micros{}, map[int]int{}
-	c.noLeaderSince, c.leaderTimeAtStart = -1, -1
 }
 
 func (c *collector) start(w *world) {
 	c.counting = true
 	if w.leaderID() == 0 {
-		c.noLeaderSince = w.now
+		c.beginOutage(w, 0)
 	}
 }
 
@@ -100,73 +98,7 @@ func (c *collector) countFault(w *world, harms bool) {
 		w.harmfulStep = w.currentStep
 	}
 	w.after(0, w.faultBegan)
-	l := w.leaderID()
-	if c.noLeaderSince >= 0 || l == 0 {
-		return
-	}
-	s := w.servers[l-1]
-	epoch := s.epoch
-	w.after(0, func() { // after the fault
-		if c.noLeaderSince < 0 && !w.canLead(s, false) {
-			c.noLeaderSince, c.lostEpoch = w.now, epoch
-		}
-	})
-}
-
-// received ends the time without a leader if the receiver's old leader has its quorum again.
-func (c *collector) received(w *world, s *Server) {
-	if c.noLeaderSince < 0 || s.leader <= 0 {
-		return
-	}
-	if l := w.servers[s.leader-1]; l.serving && l.epoch >= c.lostEpoch && w.canLead(l, true) {
-		c.foundLeader(w)
-	}
-}
-
-// lostLeader records that there is no leader.
-func (c *collector) lostLeader(w *world) {
-	if !c.counting || c.noLeaderSince >= 0 {
-		return
-	}
-	c.noLeaderSince, c.lostEpoch = w.now, 0
-	// The leader may have lost its quorum before. Then the time counts from its oldest uncommitted
-	// proposal.
-	for _, at := range c.proposals {
-		c.noLeaderSince = min(c.noLeaderSince, at)
-	}
-}
-
-// leaderStalled records since when the leader that was just lost had been unable to commit.
-func (c *collector) leaderStalled(since Micros) { c.noLeaderSince = min(c.noLeaderSince, since) }
-
-// serverStarted restarts the measurement of the time to a leader if this server completes a
-// quorum. Without a quorum, no leader could be elected.
-func (c *collector) serverStarted(w *world) {
-	if c.noLeaderSince >= 0 && len(w.running()) == w.quorum() {
-		c.noLeaderSince, c.lostEpoch = w.now, 0
-	}
-}
-
-// leaderServes records a leader that can propose.
-func (c *collector) leaderServes(w *world, s *Server) {
-	if !c.counting {
-		return
-	}
-	c.leaders++
-	clear(c.proposals)
-	if c.noLeaderSince >= 0 && s.epoch > c.lostEpoch {
-		c.foundLeader(w)
-	}
-}
-
-func (c *collector) foundLeader(w *world) {
-	took := w.now - c.noLeaderSince
-	c.noLeaderSince = -1
-	if c.faults == 0 {
-		c.leaderTimeAtStart = max(c.leaderTimeAtStart, took)
-	} else {
-		c.leaderTimesAfterFaults = append(c.leaderTimesAfterFaults, took)
-	}
+	c.watchLeader(w)
 }
 
 func (c *collector) countRemoval(*world) {
@@ -307,9 +239,11 @@ func (c *collector) measures(w *world) Measures {
 		FsyncsPerCommit:     -1,
 		ElectionsPerFault:   -1,
 	}
-	m.TimeToLeader = c.leaderTimeAtStart
-	for _, took := range c.leaderTimesAfterFaults {
-		m.TimeToLeader = max(m.TimeToLeader, took)
+	for _, o := range c.outages(w) {
+		m.TimeToLeader = max(m.TimeToLeader, o.To-o.From)
+		if o.Unfinished {
+			m.Leaderless = o.To - o.From
+		}
 	}
 	if c.ackCount > 0 || c.failCount > 0 || c.isWaiting(w) {
 		m.Unavailable = c.longestWait

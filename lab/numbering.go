@@ -36,20 +36,14 @@ func (sc *Scenario) forSeed(seed uint64) *Scenario {
 
 	c := *sc
 	c.sites = slices.Concat(permute(others, seed-1), []int{leader}, permute(spares, seed-1))
-	id := func(site int) int {
-		if at := slices.Index(c.sites, site); at >= 0 {
-			return at + 1
-		}
-		return site // none
-	}
 	c.Groups, c.Steps = slices.Clone(sc.Groups), slices.Clone(sc.Steps)
 	for i := range c.Groups {
-		c.Groups[i].Home = id(c.Groups[i].Home)
+		c.Groups[i].Home = c.id(c.Groups[i].Home)
 	}
 	for i := range c.Steps {
 		c.Steps[i].Args = slices.Clone(c.Steps[i].Args)
 		for at, site := range c.Steps[i].serverNumbers {
-			c.Steps[i].Args[at] = strconv.Itoa(id(site))
+			c.Steps[i].Args[at] = strconv.Itoa(c.id(site))
 		}
 	}
 	return &c
@@ -180,6 +174,14 @@ func (sc *Scenario) siteFacts() map[[2]int]string {
 	return texts
 }
 
+// id returns the id of the server with a number of the scenario.
+func (sc *Scenario) id(site int) int {
+	if at := slices.Index(sc.sites, site); at >= 0 {
+		return at + 1
+	}
+	return site
+}
+
 // site returns the scenario's number for the server with an id.
 func (sc *Scenario) site(id int) int {
 	if id < 1 || id > len(sc.sites) {
@@ -206,14 +208,10 @@ func (sc *Scenario) withSites(text string) string {
 	})
 }
 
-// useSites translates the events and commands of a run to the scenario's numbers.
+// useSites translates the commands of a run to the scenario's numbers. Its events already have them.
 func (sc *Scenario) useSites(r *Run) {
 	for site := range sc.sites {
-		r.IDs = append(r.IDs, slices.Index(sc.sites, site+1)+1)
-	}
-	for i := range r.Events {
-		e := &r.Events[i]
-		e.Server, e.Peer, e.Note = sc.site(e.Server), sc.site(e.Peer), sc.withSites(e.Note)
+		r.IDs = append(r.IDs, sc.id(site+1))
 	}
 	for i := range r.Commands {
 		c := &r.Commands[i]

@@ -4,6 +4,7 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,8 @@ type Scenario struct {
 	isBlank     bool                // the file has at most a description
 	ownElection bool                // each protocol elects its own first leader
 	tuned       map[string]settings // by system
+	interactive bool                // the limits of a [Session] apply
+	lines       map[string]int      // the number of the last line with each key; see lineKey
 	sites       []int               // by id-1; see numbering.go
 }
 
@@ -125,60 +128,102 @@ func Lookup(name string) *Scenario {
 // ParseScenario parses a scenario. Errors contain the line number.
 func ParseScenario(name, text string) (*Scenario, error) {
 	sc := newScenario(name, text)
-	sc.isBlank = true
+	sc.isBlank, sc.lines = true, map[string]int{}
 	for i, line := range strings.Split(text, "\n") {
-		if err := sc.parseLine(strings.TrimSpace(line)); err != nil {
-			return nil, fmt.Errorf("%s, line %d: %w", name, i+1, err)
+		err := sc.parseLine(strings.TrimSpace(line))
+		key := sc.lineKey(strings.Fields(line))
+		sc.lines[key] = i + 1
+		if err != nil {
+			return nil, sc.errorAt(err.Error(), key)
 		}
 	}
 	slices.SortStableFunc(sc.Steps, func(a, b Step) int { return int(a.At - b.At) })
 	return sc, sc.validate()
 }
 
+// lineKey returns the key of the line that was just parsed: the text of a step, the number of a
+// group of clients, the system that it tunes, or else its keyword.
+func (sc *Scenario) lineKey(words []string) string {
+	switch {
+	case len(words) == 0:
+		return ""
+	case words[0] == "at":
+		return strings.Join(words, " ")
+	case words[0] == "writers" || words[0] == "readers":
+		return fmt.Sprint("group ", len(sc.Groups)-1)
+	case words[0] == "tune" && len(words) > 1:
+		return "tune " + words[1]
+	}
+	return words[0]
+}
+
+// errorAt returns an error that names the last line with one of the keys.
+func (sc *Scenario) errorAt(text string, keys ...string) error {
+	line := 0
+	for _, key := range keys {
+		line = max(line, sc.lines[key])
+	}
+	if line == 0 {
+		return errors.New(text)
+	}
+	return fmt.Errorf("%s, line %d: %s", sc.Name, line, text)
+}
+
 // WithServers returns a copy of the scenario with n servers.
 func (sc *Scenario) WithServers(n int) (*Scenario, error) {
 	c := *sc
-	c.Servers = n
+	c.Servers, c.lines = n, maps.Clone(sc.lines)
+	delete(c.lines, "servers")
 	return &c, c.validate()
 }
 
 func (sc *Scenario) validate() error {
 	switch {
-	case sc.Servers < 1 || sc.Servers > 15 || sc.Spares < 0 || sc.Spares > 5:
-		return errors.New("expected 1 to 15 servers, and 0 to 5 spares")
+	case sc.Servers < 1 || sc.Servers > 15:
+		return sc.errorAt("expected 1 to 15 servers", "servers")
+	case sc.Spares < 0 || sc.Spares > 5:
+		return sc.errorAt("expected 0 to 5 spares", "spares")
 	case sc.Duration <= 0 || sc.Duration > 600*Second:
-		return errors.New("expected a duration of up to 10 minutes")
-	case sc.Latency <= 0 || sc.Fsync <= 0 || sc.Heartbeat < 2*Millisecond ||
-		sc.Timeout < 2*sc.Heartbeat:
-		return errors.New("expected a latency, an fsync time, and a timeout of at least 2 " +
-			"heartbeats of at least 2 ms")
-	case sc.Retain < 500 || sc.Snapshot < 1:
-		// 500 is zab.DefaultCommitLogSize.
-		return errors.New("expected a positive snapshot, and retain to be at least 500, " +
-			"ZooKeeper's minimum")
+		return sc.errorAt("expected a duration of up to 10 minutes", "duration")
+	case sc.Latency <= 0:
+		return sc.errorAt("expected a latency above 0", "latency")
+	case sc.Fsync <= 0:
+		return sc.errorAt("expected an fsync time above 0", "fsync")
+	case sc.Heartbeat < 2*Millisecond:
+		return sc.errorAt("expected a heartbeat of at least 2ms", "heartbeat")
+	case sc.Timeout < 2*sc.Heartbeat:
+		return sc.errorAt("expected a timeout of at least 2 heartbeats", "heartbeat", "timeout")
+	case sc.Retain < 500: // zab.DefaultCommitLogSize
+		return sc.errorAt("expected retain to be at least 500, ZooKeeper's minimum", "retain")
+	case sc.Snapshot < 1:
+		return sc.errorAt("expected a positive snapshot", "snapshot")
 	case sc.Size < 8 || sc.Size > 1<<16:
-		return errors.New("expected a size of 8 to 65536 bytes")
+		return sc.errorAt("expected a size of 8 to 65536 bytes", "size")
 	case sc.leader > sc.Servers:
-		return fmt.Errorf("leader %d: there are only %d servers", sc.leader, sc.Servers)
+		return sc.errorAt(fmt.Sprintf("leader %d: there are only %d servers", sc.leader,
+			sc.Servers), "leader")
 	case sc.leader != 0 && sc.Cold:
-		return errors.New("a cold scenario begins without a leader: remove cold or leader")
+		return sc.errorAt("a cold scenario begins without a leader: remove cold or leader",
+			"cold", "leader")
 	}
 	for _, name := range Systems() {
 		if err := sc.settingsOf(name).check(); err != nil {
-			return fmt.Errorf("tune %s: %w", name, err)
+			return sc.errorAt(fmt.Sprintf("tune %s: %v", name, err), "tune "+name)
 		}
 	}
-	for i := range sc.Groups {
-		if g := &sc.Groups[i]; g.Home < 0 || g.Home > sc.Servers || g.Count > 1000 {
-			return errors.New("expected at most 1000 clients, of existing servers")
+	for i, g := range sc.Groups {
+		key := fmt.Sprint("group ", i)
+		if g.Home < 0 || g.Home > sc.Servers || g.Count > 1000 {
+			return sc.errorAt("expected at most 1000 clients, of existing servers", key)
 		}
-		if t := sc.Groups[i].Timeout; t != 0 && t < retryWait {
-			return errors.New("expected a client timeout of at least 20ms")
+		if g.Timeout != 0 && g.Timeout < retryWait {
+			return sc.errorAt("expected a client timeout of at least 20ms", key)
 		}
 	}
 	for i := range sc.Steps {
-		if err := sc.Steps[i].check(sc); err != nil {
-			return fmt.Errorf("%s: %w", sc.Steps[i].Text, err)
+		st := &sc.Steps[i]
+		if err := st.check(sc); err != nil {
+			return sc.errorAt(fmt.Sprintf("%s: %v", st.Text, err), st.Text)
 		}
 	}
 	return nil

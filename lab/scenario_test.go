@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,6 +48,7 @@ func TestScenarioErrors(t *testing.T) {
 		"readers 1 local home 9":           "existing servers",
 		"at noon crash leader":             "expected a time",
 		"at 1s explode leader":             "unknown action",
+		"at 1s partition leader":           "one of isolate, cut",
 		"at 1s crash":                      "expected servers",
 		"at 1s crash server 9":             "server 9 does not exist",
 		"at 1s crash him":                  "\"him\": expected a server",
@@ -83,6 +85,8 @@ func TestScenarioErrors(t *testing.T) {
 	} {
 		_, err := ParseScenario("s", text)
 		assert.ErrorContains(t, err, want, "%q", text)
+		_, err = ParseScenario("s", "writers 1 closed\n"+text+"\nwriters 1 closed\nat 0s heal")
+		assert.ErrorContains(t, err, fmt.Sprintf("s, line %d: ", 2+strings.Count(text, "\n")), text)
 	}
 }
 

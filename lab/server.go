@@ -210,9 +210,13 @@ func (s *Server) RecordLearnerSync(learner int, how string, epoch, index int64, 
 	s.w.stats.countLearnerSync(s.w, learner, how)
 }
 
-// RecordVoters reports the configuration that this server uses.
+// RecordVoters reports the configuration that this server uses. A snapshot can repeat it.
 func (s *Server) RecordVoters(voters []int) {
+	before := s.currentVoters()
 	s.voters = voters
+	if slices.Equal(slices.Sorted(slices.Values(before)), slices.Sorted(slices.Values(voters))) {
+		return
+	}
 	s.w.record(Event{
 		Kind:   Member,
 		Server: s.id,
@@ -220,6 +224,13 @@ func (s *Server) RecordVoters(voters []int) {
 		Index:  -1,
 		Note:   fmt.Sprint("voters ", voters),
 	})
+}
+
+func (s *Server) currentVoters() []int {
+	if s.voters == nil {
+		return s.w.initialVoters
+	}
+	return s.voters
 }
 
 // Answer tells a client that its command has been applied.

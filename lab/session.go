@@ -7,16 +7,29 @@ import (
 )
 
 // Session is an interactive run. It is deterministic: the same calls give the same events. It is
-// not safe for concurrent use.
+// not safe for concurrent use. Its methods use the scenario's numbers for servers.
 type Session struct {
-	w *world
+	sc *Scenario // before the servers got their ids
+	w  *world
 }
 
-// maxSessionEvents is the largest number of events in a session. It limits the memory.
-const maxSessionEvents = 200_000
+// The limits of a session bound its memory and its CPU time.
+const (
+	maxSessionEvents   = 200_000
+	maxSessionCommands = 20_000
+	maxSessionActions  = 3_000_000
+	maxSessionServers  = 9
+	maxSessionSize     = 1024 // of a command
+)
 
 // ErrSessionOver means that a session has reached its largest length.
 var ErrSessionOver = errors.New("lab: the session has ended: start another one")
+
+// isExhausted reports whether the world of a session has reached one of its limits.
+func (w *world) isExhausted() bool {
+	return w.sc.interactive && (len(w.rec.events) >= maxSessionEvents ||
+		len(w.writes.all) >= maxSessionCommands || w.actions >= maxSessionActions)
+}
 
 // Playground returns a scenario without clients and steps. Unless cold is true, it begins when all
 // servers follow a leader.
@@ -28,23 +41,32 @@ func Playground(servers int, cold bool) (*Scenario, error) {
 	return sc, sc.validate()
 }
 
-// NewSession starts a session. The steps and clients of the scenario run as usual, but the numbers
-// of its servers are their ids.
+// NewSession starts a session. Without further actions, it is the run that [Execute] returns, but
+// it also records the time that the scenario skips.
 func NewSession(sc *Scenario, protocolName string, seed uint64) (*Session, error) {
 	p, err := protocol(protocolName)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case sc.Servers+sc.Spares > maxSessionServers:
+		return nil, sc.errorAt(fmt.Sprintf("the page runs at most %d servers, including spares",
+			maxSessionServers), "servers", "spares")
+	case sc.Size > maxSessionSize:
+		return nil, sc.errorAt(fmt.Sprintf("the page runs a size of at most %d bytes",
+			maxSessionSize), "size")
 	}
-	if sc.leader != 0 && sc.leader != sc.Servers {
-		return nil, errors.New("lab: in a session, only the last server can be the first leader")
-	}
-	w := newWorld(sc, p, seed, true)
+	own := *sc
+	own.interactive, own.SkipFrom, own.SkipUntil = true, 0, 0
+	w := newWorld(own.forSeed(seed), p, seed, true)
 	w.start()
-	return &Session{w}, nil
+	return &Session{&own, w}, nil
 }
 
+// Warnings is [Warnings] within the limits of a session.
+func (s *Session) Warnings() []string { return Warnings(s.sc, s.w.protocol.Name(), s.w.seed) }
+
 // Now returns the time of the session.
-func (s *Session) Now() Micros { return s.w.now - s.w.startTime }
+func (s *Session) Now() Micros { return s.w.elapsed() }
 
 // Next returns the time of the next action of the simulation, and false if there is none. An action
 // may cause no event.
@@ -62,7 +84,7 @@ func (s *Session) Step(n int) (int, error) {
 	w := s.w
 	begun, limit := len(w.rec.events), w.now+Second
 	for len(w.rec.events)-begun < n {
-		if len(w.rec.events) >= maxSessionEvents {
+		if w.isExhausted() {
 			return len(w.rec.events) - begun, ErrSessionOver
 		}
 		if !w.queue.Due(limit) {
@@ -78,11 +100,12 @@ func (s *Session) Step(n int) (int, error) {
 	return len(w.rec.events) - begun, nil
 }
 
-// RunUntil continues until the given time.
+// RunUntil continues until the given time, or the end of the scenario.
 func (s *Session) RunUntil(t Micros) error {
 	w := s.w
+	t = min(t, s.sc.Duration)
 	for w.queue.Due(w.startTime + t) {
-		if len(w.rec.events) >= maxSessionEvents {
+		if w.isExhausted() {
 			return ErrSessionOver
 		}
 		w.step()
@@ -95,12 +118,16 @@ func (s *Session) server(id int) (*Server, error) {
 	if id < 1 || id > len(s.w.servers) {
 		return nil, fmt.Errorf("server %d does not exist", id)
 	}
-	return s.w.servers[id-1], nil
+	return s.w.servers[s.w.sc.id(id)-1], nil
 }
 
-// mark adds a mark to the run.
-func (s *Session) mark(format string, args ...any) {
-	s.w.marks = append(s.w.marks, Mark{At: s.Now(), Text: fmt.Sprintf(format, args...)})
+// markFault adds a fault to the run's marks, and markRepair another step.
+func (s *Session) markFault(format string, args ...any) {
+	s.w.mark(fmt.Sprintf(format, args...), true)
+}
+
+func (s *Session) markRepair(format string, args ...any) {
+	s.w.mark(fmt.Sprintf(format, args...), false)
 }
 
 // Crash kills the process of a server. If power is true, the whole machine fails.
@@ -113,8 +140,8 @@ func (s *Session) Crash(id int, power bool) error {
 	if power {
 		what = "power"
 	}
-	s.mark("%s server %d", what, id)
-	s.w.crashServers([]int{id}, power)
+	s.markFault("%s server %d", what, id)
+	s.w.crashServers([]int{server.id}, power)
 	return nil
 }
 
@@ -124,48 +151,51 @@ func (s *Session) Restart(id int) error {
 	if err != nil || server.up {
 		return err
 	}
-	s.mark("start server %d", id)
+	s.markRepair("start server %d", id)
 	server.start()
 	return nil
 }
 
 // Cut stops all messages from one server to another. It does not affect the other direction.
 func (s *Session) Cut(from, to int) error {
-	if err := s.checkLink(from, to); err != nil || s.w.isCut(from, to) {
+	a, b, err := s.link(from, to)
+	if err != nil || s.w.isCut(a, b) {
 		return err
 	}
-	s.mark("cut server %d > server %d", from, to)
+	s.markFault("cut server %d > server %d", from, to)
 	s.w.stats.countFault(s.w, true)
-	s.w.cut(from, to)
+	s.w.cut(a, b)
 	return nil
 }
 
 // Heal removes the cut of one direction. If both arguments are 0, it removes all cuts.
 func (s *Session) Heal(from, to int) error {
 	if from == 0 && to == 0 {
-		s.mark("heal")
+		s.markRepair("heal")
 		s.w.restoreAllLinks(s.w.resolveServers("others", nil)) // including the spares
 		return nil
 	}
-	if err := s.checkLink(from, to); err != nil || !s.w.isCut(from, to) {
+	a, b, err := s.link(from, to)
+	if err != nil || !s.w.isCut(a, b) {
 		return err
 	}
-	s.mark("heal server %d > server %d", from, to)
-	s.w.restoreLink(from, to)
+	s.markRepair("heal server %d > server %d", from, to)
+	s.w.restoreLink(a, b)
 	return nil
 }
 
-func (s *Session) checkLink(from, to int) error {
+// link returns the ids of the ends of a link.
+func (s *Session) link(from, to int) (a, b int, err error) {
 	if _, err := s.server(from); err != nil {
-		return err
+		return 0, 0, err
 	}
 	if _, err := s.server(to); err != nil {
-		return err
+		return 0, 0, err
 	}
 	if from == to {
-		return fmt.Errorf("server %d has no link to itself", from)
+		return 0, 0, fmt.Errorf("server %d has no link to itself", from)
 	}
-	return nil
+	return s.w.sc.id(from), s.w.sc.id(to), nil
 }
 
 // Cuts returns the current cuts as pairs of sender and receiver.
@@ -174,7 +204,7 @@ func (s *Session) Cuts() [][2]int {
 	for from := range s.w.cuts {
 		for to := range s.w.cuts[from] {
 			if s.w.isCut(from+1, to+1) {
-				out = append(out, [2]int{from + 1, to + 1})
+				out = append(out, [2]int{s.w.sc.site(from + 1), s.w.sc.site(to + 1)})
 			}
 		}
 	}
@@ -190,11 +220,11 @@ func (s *Session) SlowDisk(id int, factor float64) error {
 	if !(factor > 0 && factor <= 1000) {
 		return fmt.Errorf("the disk cannot be %g times as slow", factor)
 	}
-	s.mark("disk server %d x%g", id, factor)
+	s.markFault("disk server %d x%g", id, factor)
 	server.disk.delayFactor = factor
 	s.w.record(Event{
 		Kind:   SlowDisk,
-		Server: id,
+		Server: server.id,
 		Index:  -1,
 		Note:   fmt.Sprintf("%g times as slow", factor),
 	})
@@ -209,8 +239,8 @@ func (s *Session) MakeByzantine(id int, how ByzantineFault) error {
 	if !slices.Contains(byzantineFaults, how) {
 		return fmt.Errorf("%q: expected one of %v", how, byzantineFaults)
 	}
-	s.mark("%s server %d", how, id)
-	s.w.makeByzantine([]int{id}, how)
+	s.markFault("%s server %d", how, id)
+	s.w.makeByzantine([]int{s.w.sc.id(id)}, how)
 	return nil
 }
 
@@ -219,7 +249,8 @@ func (s *Session) Isolate(id int) error {
 	if _, err := s.server(id); err != nil {
 		return err
 	}
-	s.mark("isolate server %d", id)
+	s.markFault("isolate server %d", id)
+	id = s.w.sc.id(id)
 	s.w.stats.countFault(s.w, true)
 	for _, other := range s.w.resolveServers("others", []int{id}) {
 		for _, link := range [][2]int{{id, other}, {other, id}} {
@@ -240,7 +271,7 @@ func (s *Session) ClientWrite(server int) (int, error) {
 		if _, err := s.server(server); err != nil {
 			return 0, err
 		}
-		c.leader = server
+		c.leader = s.w.sc.id(server)
 	} else if l := s.w.leaderID(); l != 0 {
 		c.leader = l
 	}
@@ -266,8 +297,8 @@ func (s *Session) ClientRead(server int, how Strategy) (int, error) {
 		w:      w,
 		id:     len(w.clients) + 1,
 		group:  &Group{Read: how},
-		home:   server,
-		leader: server,
+		home:   w.sc.id(server),
+		leader: w.sc.id(server),
 	}
 	if c.finished() {
 		return 0, ErrSessionOver
@@ -279,9 +310,15 @@ func (s *Session) ClientRead(server int, how Strategy) (int, error) {
 
 // State returns a description of every server.
 func (s *Session) State() []State {
-	var out []State
+	sc, out := s.w.sc, make([]State, len(s.w.servers))
 	for _, server := range s.w.servers {
-		out = append(out, server.state())
+		st := server.state()
+		st.ID, st.Leader, st.Vote = sc.site(st.ID), sc.site(st.Leader), sc.site(st.Vote)
+		st.Voters = slices.Clone(st.Voters)
+		for i, id := range st.Voters {
+			st.Voters[i] = sc.site(id)
+		}
+		out[st.ID-1] = st
 	}
 	return out
 }
@@ -293,8 +330,4 @@ func (s *Session) Events(since int) (events []Event, next int) {
 }
 
 // Run returns the session so far as a run.
-func (s *Session) Run() *Run {
-	r := s.w.result(s.Now())
-	r.Commands = s.w.writes.commands(s.w)
-	return r
-}
+func (s *Session) Run() *Run { return s.w.result() }

@@ -135,3 +135,53 @@ func TestConcurrentQuorumReads(t *testing.T) {
 		}
 	}
 }
+
+// With these seeds, no server's id is its number in the scenario.
+func TestSessionUsesTheScenariosNumbers(t *testing.T) {
+	sc := parsed(t, "servers 3\nleader 1\nduration 100ms\nwriters 1 every 20ms spread home 2")
+	for seed := uint64(1); seed <= 2; seed++ {
+		s, err := NewSession(sc, ZAB, seed)
+		require.NoError(t, err)
+		require.NoError(t, s.RunUntil(Second))
+		want, err := Execute(sc, ZAB, seed, true)
+		require.NoError(t, err)
+		assert.Equal(t, digest(t, want), digest(t, s.Run()))
+
+		s, err = NewSession(sc, ZAB, seed)
+		require.NoError(t, err)
+		assert.Equal(t, 1, s.State()[1].Leader)
+		_, since := s.Events(0)
+		_, writeErr := s.ClientWrite(1)
+		_, readErr := s.ClientRead(1, ReadLocal)
+		require.NoError(t, errors.Join(writeErr, readErr, s.SlowDisk(1, 2), s.MakeByzantine(1, Mute),
+			s.Cut(1, 2), s.Heal(1, 2), s.Crash(1, true)))
+		events, _ := s.Events(since)
+		for _, e := range events {
+			assert.Equal(t, 1, e.Server, "%+v", e)
+		}
+		assert.Equal(t, 1, s.Run().Commands[1].Server)
+		assert.False(t, s.State()[0].Up)
+		require.NoError(t, s.Isolate(1))
+		assert.ElementsMatch(t, [][2]int{{1, 2}, {1, 3}, {2, 1}, {3, 1}}, s.Cuts())
+	}
+}
+
+func TestSessionLimits(t *testing.T) {
+	for text, want := range map[string]string{
+		"servers 7\n\nspares 3": "line 3: the page runs at most 9 servers",
+		"\nsize 2000":           "line 2: the page runs a size of at most 1024",
+	} {
+		_, err := NewSession(parsed(t, text), ZAB, 1)
+		assert.ErrorContains(t, err, want)
+	}
+	// Reads without an answer cause no events. PBFT's warnings need a run of their own.
+	s, err := NewSession(parsed(t, "cold\nreaders 1000 local every 1us\nat 4s start all"), PBFT, 1)
+	require.NoError(t, err)
+	assert.Empty(t, s.Warnings())
+	assert.ErrorIs(t, s.RunUntil(Second), ErrSessionOver)
+	assert.Len(t, s.Run().Commands, maxSessionCommands)
+
+	s = newTestSession(t, ZAB, 3, false)
+	s.w.actions = maxSessionActions
+	assert.ErrorIs(t, s.RunUntil(Second), ErrSessionOver)
+}

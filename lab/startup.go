@@ -81,13 +81,16 @@ func (w *world) setUpSites() {
 	w.plannedLeader = w.firstLeader()
 	for i := range w.sc.Steps {
 		st := &w.sc.Steps[i]
-		atStart := st.At == 0 && st.Spread == 0 && st.On == ""
-		describes := slices.Contains([]string{"call", "link", "disk"}, st.Verb)
-		if v, err := verbOf(st); err == nil && atStart && describes {
+		if v, err := verbOf(st); err == nil && st.describesSites() {
 			v.do(w, newArgs(w, st.Args))
 		}
 	}
 	w.plannedLeader = 0
+}
+
+func (st *Step) describesSites() bool {
+	atStart := st.At == 0 && st.Spread == 0 && st.On == ""
+	return atStart && slices.Contains([]string{"call", "link", "disk"}, st.Verb)
 }
 
 // meanTime returns the mean time of a message or an fsync. Before the scenario begins, it is short

@@ -102,6 +102,9 @@ func countFaults(sc *Scenario, seed uint64) (faulty, byzantine int) {
 	for changes := 0; len(w.marks) < len(sc.Steps) && w.queue.Due(w.startTime+sc.Duration); {
 		w.step()
 		w.runUntil(w.now)
+		if w.isExhausted() {
+			break
+		}
 		if changes == len(w.marks)+w.stats.faults {
 			continue
 		}

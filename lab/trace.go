@@ -43,6 +43,8 @@ type Run struct {
 	CutFrom Micros `json:"cutFrom,omitempty"`
 	// Marks are the faults and other steps of the scenario, in order of time.
 	Marks []Mark `json:"marks"`
+	// Outages are the times without a leader, in order.
+	Outages []Outage `json:"outages,omitempty"`
 	// Events is empty if the run was not recorded.
 	Events   []Event   `json:"events"`
 	Measures Measures  `json:"measures"`

@@ -29,12 +29,8 @@ func isLowerBound(percentile, atLeastFrom int) bool {
 	return atLeastFrom > 0 && percentile >= atLeastFrom
 }
 
-// addUnfinished adds the outages that still last, and the requests without a response.
+// addUnfinished adds a write outage that still lasts, and the requests without a response.
 func (c *collector) addUnfinished(w *world, m *Measures) {
-	if c.noLeaderSince >= 0 {
-		m.Leaderless = max(1, w.now-c.noLeaderSince)
-		m.TimeToLeader = max(m.TimeToLeader, m.Leaderless)
-	}
 	if isWaiting := c.isWaiting(w); isWaiting || c.failedAt > 0 {
 		wait := w.now - c.waitingSince
 		if !isWaiting {

@@ -13,8 +13,8 @@ func newLabServeCommand() *cobra.Command {
 		Short: "Serve a web page that runs the protocols step by step",
 		Long: `Serve a web page that runs ZAB, Raft, Paxos and PBFT in a simulation. Take its tour,
 or crash servers, cut links, make servers Byzantine, and write and read as a client.
-Annotated diagrams show what happens. The page's URL replays the run. Ctrl-C stops
-the command.
+Run a scenario, or edit its text. Annotated diagrams show what happens. The page's
+URL replays the run. Ctrl-C stops the command.
 
 Anyone who can reach the address can use the page, which consumes memory, so listen
 only on the loopback interface.`,

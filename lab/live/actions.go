@@ -17,18 +17,22 @@ type action struct {
 	do func(s *lab.Session, ua userAction) error
 	// message completes a sentence about the server, or about the protocol if the action is global.
 	message string
-	global  bool
-	fault   bool
+	// idle replaces it if the action has caused no event.
+	idle   string
+	global bool
+	fault  bool
 }
 
 var actions = map[string]action{
 	"crash": {
 		message: "crashed",
+		idle:    "is already down",
 		fault:   true,
 		do:      func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, false) },
 	},
 	"power": {
 		message: "lost power",
+		idle:    "is already down",
 		fault:   true,
 		do:      func(s *lab.Session, ua userAction) error { return s.Crash(ua.Server, true) },
 	},
@@ -53,6 +57,7 @@ var actions = map[string]action{
 	"mute":  {message: "stops sending messages", fault: true, do: makeByzantine},
 	"start": {
 		message: "started",
+		idle:    "is already running",
 		do:      func(s *lab.Session, ua userAction) error { return s.Restart(ua.Server) },
 	},
 	"cut": {
@@ -107,6 +112,10 @@ func (sim *simulation) applyAction(ua userAction) error {
 	if !ok {
 		return fmt.Errorf("unknown action %q", ua.Do)
 	}
+	if sim.now() == sim.scenario.Duration {
+		sim.addNote("The scenario has ended, so nothing was done.")
+		return nil
+	}
 	var chosen []int
 	var missing []string
 	for i := range sim.sessions {
@@ -138,10 +147,15 @@ func (sim *simulation) applyAction(ua userAction) error {
 		if a.fault && resolved.Server == leader(sim.sessions[i]) {
 			sim.oldLeaders[i] = resolved.Server
 		}
+		_, before := sim.sessions[i].Events(0)
 		if err := a.do(sim.sessions[i], resolved); err != nil {
 			return err
 		}
-		clauses = append(clauses, subject+" "+values.Replace(a.message))
+		message := a.message
+		if _, after := sim.sessions[i].Events(0); after == before && a.idle != "" {
+			message = a.idle
+		}
+		clauses = append(clauses, subject+" "+values.Replace(message))
 	}
 	sim.addNote(strings.Join(clauses, "; ") + ".")
 	return nil

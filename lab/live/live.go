@@ -1,7 +1,7 @@
 // Package live serves an interactive page for simulations of package lab. Users crash servers, cut
-// links, write and read as clients, and let time pass. All protocols get the same actions at the
-// same time. The diagrams are those of package report. This package is a part of the command zebu
-// lab, and is not meant for other modules.
+// links, write and read as clients, edit scenarios, and let time pass. All protocols get the same
+// actions at the same time. The diagrams and figures are those of package report. This package is a
+// part of the command zebu lab, and is not meant for other modules.
 //
 // [Handler] serves the page. It keeps a limited number of simulations, each with a [lab.Session]
 // for every protocol, and deletes the oldest.
@@ -25,14 +25,17 @@ import (
 var files embed.FS
 
 // scripts are the page's own files in assets. Later files use earlier ones.
-var scripts = []string{"link.js", "narration.js", "logs.js", "servers.js", "tour.js", "live.js"}
+var scripts = []string{
+	"link.js", "narration.js", "logs.js", "servers.js", "results.js", "editor.js", "tour.js",
+	"live.js",
+}
 
 //go:embed assets/icon.svg
 var icon []byte
 
 const (
-	maxSimulations = 8        // a simulation of the largest length needs about 100 MB
-	maxBody        = 64 << 10 // largest request in bytes
+	maxSimulations = 8       // a simulation of the largest length needs about 100 MB
+	maxBody        = 1 << 20 // largest request in bytes
 )
 
 // Handler returns a handler for the page and its API. It has no authentication, so it should listen
@@ -131,7 +134,7 @@ func (h *handler) begin(w http.ResponseWriter, r *http.Request) {
 	}
 	h.mu.Unlock()
 	u, err := sim.update(make([]int, len(sim.sessions)))
-	u.ID = id
+	u.ID, u.Scenario = id, describe(sim.scenario)
 	writeJSON(w, u, err)
 }
 

@@ -187,7 +187,21 @@ func TestEndIsReported(t *testing.T) {
 	post(t, s.URL+"/api/do", request{ID: before.ID, Since: []int{0}, userAction: write}, &after)
 	o.Actions = append(o.Actions, write)
 	post(t, s.URL+"/api/begin", o, &replayed)
-	assert.False(t, before.Over)
-	assert.True(t, after.Over)
-	assert.True(t, replayed.Over)
+	assert.Equal(t, lab.Second, before.Now)
+	for _, u := range []update{after, replayed} {
+		assert.Equal(t, []lab.Mark{{At: lab.Second, Text: "The scenario has ended, so nothing was done."}}, u.Notes)
+	}
+	post(t, s.URL+"/api/do", request{ID: before.ID, Since: []int{0}, userAction: userAction{Do: "event"}}, &after)
+	assert.Equal(t, lab.Second, after.Now)
+}
+
+func TestOwnScenarioIsLimited(t *testing.T) {
+	o := options{Text: strings.Repeat("\n", maxText+1), Protocols: []string{lab.Raft, lab.PBFT}}
+	_, err := newSimulation(o)
+	require.ErrorContains(t, err, "at most 16 KiB")
+	o.Text, o.Actions = "cold\nreaders 1000 local every 1ms", []userAction{{Do: "end"}}
+	sim, err := newSimulation(o)
+	require.NoError(t, err)
+	assert.True(t, sim.over)
+	assert.InDelta(t, 20e3, float64(sim.sessions[1].Now()), 2e3, "the sessions stop together")
 }

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,12 +18,14 @@ type page struct {
 	t *testing.T
 }
 
-// openPage opens a page in a window that is 800 pixels high. An error in it fails the test.
+// openPage opens a page in a window that is 800 pixels high. An error in it fails the test, but a
+// refused request does not.
 func openPage(t *testing.T, b *browser.Browser, url string, width int) page {
 	p, err := b.Open(url, width, 800)
 	require.NoError(t, err)
 	t.Cleanup(func() {
-		if problems := p.Problems(); len(problems) > 0 {
+		isRefusal := func(text string) bool { return strings.Contains(text, "status of 400") }
+		if problems := slices.DeleteFunc(p.Problems(), isRefusal); len(problems) > 0 {
 			t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
 		}
 	})
@@ -69,7 +72,7 @@ func TestPage(t *testing.T) {
 	t.Run("systems", func(t *testing.T) {
 		p := open(t, "#servers=3&protocols=zookeeper,zebu,etcd&do=power,run:3000000")
 		p.expect(`document.getElementById("setups").innerText`, "ZooKeeper: a model", "zebu: ", "etcd: ")
-		p.expect(`lab.live.diagram.traces.map((t) => lab.outageOf(t, 0).open)`, "true,false,false")
+		p.expect(`lab.live.diagram.traces.map((t) => t.outages[0].unfinished)`, "true,false,false")
 	})
 	t.Run("actions, undo and link", func(t *testing.T) {
 		p := open(t, "")
@@ -91,14 +94,31 @@ func TestPage(t *testing.T) {
 	t.Run("scenario", func(t *testing.T) {
 		p := open(t, "#scenario=byzantine-too-many&protocols=pbft&do=run:500000")
 		p.expect(narration, "too few servers", "safety is violated")
-		p.click(`[data-do="play"]`)
-		require.NoError(t, p.Await(`lab.live.diagram.view.duration > 510000`, 120))
-		require.NoError(t, p.Key("p"))
-		p.expect(`document.querySelector('[data-do="play"]').getAttribute("aria-pressed")`, "false")
 	})
 	t.Run("bad link", func(t *testing.T) {
 		p := open(t, "#do=<b>")
 		p.expect(status, "cannot be replayed", "<b>")
 		p.expect(narration, "response to write 1")
+		p.follow("#seed=-1")
+		p.expect(status, "the seed cannot be negative")
+		p.expect("location.hash", "#seed=-1")
 	})
+	laptop := open(t, "")
+	require.NoError(t, laptop.Resize(1366, 650))
+	for _, part := range []struct {
+		name  string
+		check func(page)
+	}{
+		{"narration", narrationFollows},
+		{"outages", showsEveryOutage},
+		{"only what happened", saysOnlyWhatHappened},
+		{"end", endsAtItsEnd},
+		{"editor", editsScenario},
+		{"tour address", addressHoldsTourStep},
+		{"settings", settingsLoseNothing},
+		{"play", addressFollowsPlay},
+		{"low window", fitsLowWindow},
+	} {
+		t.Run(part.name, func(t *testing.T) { part.check(page{laptop.Page, t}) })
+	}
 }

@@ -15,6 +15,7 @@ type options struct {
 	Seed      uint64       `json:"seed"`
 	Cold      bool         `json:"cold"`     // no server runs at the beginning
 	Scenario  string       `json:"scenario"` // use its steps and clients; "" for none
+	Text      string       `json:"text"`     // the user's own scenario, in place of that one
 	Protocols []string     `json:"protocols"`
 	Actions   []userAction `json:"actions"` // to replay
 }
@@ -23,15 +24,18 @@ type options struct {
 type simulation struct {
 	mu         sync.Mutex
 	sessions   []*lab.Session
-	servers    int
+	scenario   *lab.Scenario
 	names      []string   // the protocols' names, for readers
 	oldLeaders []int      // in each session, the last leader that a fault has hit
 	notes      []lab.Mark // sentences about actions that the page does not have yet
-	over       bool       // the last action found that a session has ended
+	over       bool       // the last action found a session at its limit
 }
 
 // maxActions is the largest number of actions in a replay. assets/link.js has the same limit.
 const maxActions = 500
+
+// maxText is the largest size of the user's scenario in bytes. A link has to carry it.
+const maxText = 16 << 10
 
 func newSimulation(o options) (*simulation, error) {
 	most := len(lab.Protocols()) + len(lab.Systems())
@@ -45,7 +49,7 @@ func newSimulation(o options) (*simulation, error) {
 	if err != nil {
 		return nil, err
 	}
-	sim := &simulation{servers: sc.Servers + sc.Spares, oldLeaders: make([]int, len(o.Protocols))}
+	sim := &simulation{scenario: sc, oldLeaders: make([]int, len(o.Protocols))}
 	for _, p := range o.Protocols {
 		s, err := lab.NewSession(sc, p, o.Seed)
 		if err != nil {
@@ -53,7 +57,7 @@ func newSimulation(o options) (*simulation, error) {
 		}
 		sim.sessions = append(sim.sessions, s)
 		sim.names = append(sim.names, report.ProtocolName(p))
-		for _, warning := range lab.Warnings(sc, p, o.Seed) {
+		for _, warning := range s.Warnings() {
 			sim.addNote(report.ProtocolName(p) + ": " + warning + ".")
 		}
 	}
@@ -68,6 +72,12 @@ func newSimulation(o options) (*simulation, error) {
 }
 
 func scenario(o options) (*lab.Scenario, error) {
+	if len(o.Text) > maxText {
+		return nil, fmt.Errorf("the page runs a scenario of at most %d KiB", maxText>>10)
+	}
+	if o.Text != "" {
+		return lab.ParseScenario("mine", o.Text)
+	}
 	if o.Scenario == "" {
 		if o.Servers < 1 || o.Servers > 9 {
 			return nil, errors.New("expected 1 to 9 servers")
@@ -99,7 +109,7 @@ type userAction struct {
 // maxRunTime is the longest time that one request may simulate.
 const maxRunTime = 5 * lab.Second
 
-// do executes an action. The end of a session is not an error: the next update reports it.
+// do executes an action. The limit of a session is not an error: the next update reports it.
 func (sim *simulation) do(ua userAction) error {
 	err := sim.dispatch(ua)
 	sim.over = errors.Is(err, lab.ErrSessionOver)
@@ -116,6 +126,8 @@ func (sim *simulation) dispatch(ua userAction) error {
 			return fmt.Errorf("expected a time from 0 to %d µs", maxRunTime)
 		}
 		return sim.runUntil(sim.now() + ua.For)
+	case "end":
+		return sim.runUntil(sim.scenario.Duration)
 	case "event":
 		return sim.runToNextEvent()
 	case "":
@@ -133,18 +145,24 @@ func (sim *simulation) now() lab.Micros {
 	return t
 }
 
+// runUntil advances the sessions in short turns, so that all stop when one reaches its limit.
 func (sim *simulation) runUntil(t lab.Micros) error {
-	for _, s := range sim.sessions {
-		if err := s.RunUntil(t); err != nil {
-			return err
+	for at := sim.now(); ; {
+		at = min(t, at+lab.Millisecond)
+		for _, s := range sim.sessions {
+			if err := s.RunUntil(at); err != nil {
+				return err
+			}
+		}
+		if at == t {
+			return nil
 		}
 	}
-	return nil
 }
 
 // runToNextEvent simulates until there is an event in one of the sessions, or a second has passed.
 func (sim *simulation) runToNextEvent() error {
-	end := sim.now() + lab.Second
+	end := min(sim.now()+lab.Second, sim.scenario.Duration)
 	for {
 		at, next := end, -1
 		for i, s := range sim.sessions {
@@ -167,26 +185,46 @@ func (sim *simulation) runToNextEvent() error {
 
 // update is the part of a simulation that a page does not have yet.
 type update struct {
-	ID    string          `json:"id,omitempty"`
-	Now   lab.Micros      `json:"now"`
-	Over  bool            `json:"over"` // a session cannot go on
-	Runs  []sessionUpdate `json:"runs"`
-	Notes []lab.Mark      `json:"notes"`
+	ID       string          `json:"id,omitempty"`
+	Scenario *description    `json:"scenario,omitempty"` // only in the first update, like ID
+	Now      lab.Micros      `json:"now"`
+	Over     bool            `json:"over"` // a session has reached its limit
+	Runs     []sessionUpdate `json:"runs"`
+	Notes    []lab.Mark      `json:"notes"`
+	// Summary and Metrics are what 'zebu lab run' prints above and in its table, and Remarks are
+	// its notes on them.
+	Summary []report.Figure `json:"summary"`
+	Metrics []report.Figure `json:"metrics"`
+	Remarks []string        `json:"remarks"`
+}
+
+// description describes a scenario.
+type description struct {
+	Name     string     `json:"name"`
+	Title    string     `json:"title"`
+	About    string     `json:"about"`
+	Focus    string     `json:"focus"`
+	Text     string     `json:"text"`
+	Duration lab.Micros `json:"duration"`
+}
+
+func describe(sc *lab.Scenario) *description {
+	return &description{sc.Name, sc.Title, sc.About, sc.Focus, sc.Text, sc.Duration}
 }
 
 // sessionUpdate is the part of an update that concerns one session.
 type sessionUpdate struct {
-	Protocol string         `json:"protocol"`
-	Setup    string         `json:"setup"`
-	Servers  int            `json:"servers"`
-	Next     int            `json:"next"` // total number of events
-	Events   []lab.Event    `json:"events"`
-	Marks    []lab.Mark     `json:"marks"`
-	Commands []lab.Command  `json:"commands"` // all commands
-	States   []lab.State    `json:"states"`
-	Cuts     [][2]int       `json:"cuts"`
-	Problems []string       `json:"problems"`
-	Phases   []report.Phase `json:"phases"`
+	Protocol string          `json:"protocol"`
+	Setup    string          `json:"setup"`
+	Servers  int             `json:"servers"`
+	Next     int             `json:"next"` // total number of events
+	Events   []lab.Event     `json:"events"`
+	Marks    []lab.Mark      `json:"marks"`
+	Commands []lab.Command   `json:"commands"` // all commands
+	States   []lab.State     `json:"states"`
+	Cuts     [][2]int        `json:"cuts"`
+	Problems []string        `json:"problems"`
+	Outages  []report.Outage `json:"outages"`
 }
 
 // update returns everything that is new for a page. since has the number of events of each session
@@ -197,22 +235,27 @@ func (sim *simulation) update(since []int) (update, error) {
 	}
 	u := update{Now: sim.now(), Over: sim.over, Notes: sim.notes}
 	sim.notes = nil
+	var series []lab.Series
 	for i, s := range sim.sessions {
 		u.Over = errors.Is(s.RunUntil(s.Now()), lab.ErrSessionOver) || u.Over
 		r := s.Run()
 		p := sessionUpdate{
 			Protocol: r.Protocol,
 			Setup:    r.Setup,
-			Servers:  sim.servers,
+			Servers:  sim.scenario.Servers + sim.scenario.Spares,
 			Marks:    report.Steps(r.Marks),
 			Commands: r.Commands,
 			States:   s.State(),
 			Cuts:     s.Cuts(),
 			Problems: r.Violations,
+			Outages:  report.Outages(*r),
 		}
 		p.Events, p.Next = s.Events(since[i])
-		p.Phases = report.Phases(*r)
-		u.Runs = append(u.Runs, p)
+		u.Runs, series = append(u.Runs, p), append(series, lab.Aggregate([]lab.Run{*r}))
+	}
+	u.Summary, u.Metrics = report.Figures(series)
+	if u.Now == sim.scenario.Duration {
+		u.Remarks = report.Notes(series)
 	}
 	return u, nil
 }

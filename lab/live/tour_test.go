@@ -16,10 +16,10 @@ import (
 	"zebu/internal/dev/level"
 )
 
-var screenshots = flag.String("screenshots", "", "save each step of the tour in this directory")
+var screenshots = flag.String("screenshots", "", "save screenshots in this directory")
 
 var crashChart = []string{
-	"is killed", "6.95 ms", "ZAB", "1.26 s", "Raft", "failure detection 1.26 s",
+	"is killed", "7.73 ms", "ZAB", "1.26 s", "Raft", "failure detection 1.26 s",
 }
 
 // tourSteps has what each step of the tour must show.
@@ -115,12 +115,12 @@ var tourSteps = []struct {
 	{
 		labels: [][]string{{"PRE-PREPARE", "PREPARE", "COMMIT", "commits write 1", "commits write 2"}},
 		logs:   "w1 w2! | w1 w2! | w1 w2! | w1 w1!",
-		moment: []string{"S1 is Byzantine", "S2 is Byzantine", "safety is violated"},
+		moment: []string{"S2 is Byzantine", "S1 is Byzantine", "safety is violated"},
 		run:    []string{"PBFT: safety is violated"},
 	},
 	{
 		labels: [][]string{{"vote for S2", "DIFF, NEWLEADER"}, {"MsgVote", "MsgApp"}},
-		chart:  slices.Concat([]string{"loses power", "1.2 s", "ZAB", "1.26 s", "Raft"}, crashChart),
+		chart:  slices.Concat([]string{"loses power", "1.21 s", "ZAB", "1.26 s", "Raft"}, crashChart),
 		moment: []string{"vote for S2", "a quorum has its history", "MsgVote", "can commit"},
 		run:    []string{"crashed", "committed up to zxid 1:2", "committed up to entry 4"},
 	},
@@ -174,7 +174,7 @@ func TestTour(t *testing.T) {
 		level.NeedAll(t)
 	}
 	p := openPage(t, browser.ForTest(t), serve(t).URL, 1280)
-	assert.Equal(t, "all,tour,write,crash,power,start-all,undo,keys", p.text(visibleControls))
+	assert.Equal(t, "share,all,tour,write,crash,power,start-all,undo,keys", p.text(visibleControls))
 	p.screenshot(0)
 	p.click(`[data-do="tour"]`)
 	firstPosition := p.text(nextPosition)
@@ -185,13 +185,14 @@ func TestTour(t *testing.T) {
 			p.screenshot(i + 1)
 			p.expect(narration, step.run...)
 			p.expect(narration+`.includes("PBFT: safety is violated")`, fmt.Sprint(i == 8))
-			p.expect(`location.hash.includes("raft,") || location.hash.includes("raft&")`, "false")
+			p.expect(`lab.live.diagram.traces.some((t) => t.protocol === "raft")`, "false")
+			p.expect(`lab.live.diagram.traces.some((t) => t.outages.length)`, fmt.Sprint(i != 0 && i != 4 && i != 6 && i != 8))
 			p.expect(moment, step.moment...)
 			// Every run begins with write 1, but only two steps are about it.
 			p.expect(moment+`.includes("response to write 1")`, fmt.Sprint(i == 0 || i == 6))
 			p.expect(stepInView, "true")
 			p.expect(nextPosition, firstPosition)
-			if controls := p.text(visibleControls); controls != "leave,previous,next" {
+			if controls := p.text(visibleControls); controls != "share,leave,steps,previous,next" {
 				t.Errorf("the visible controls are %s", controls)
 			}
 			p.checkLabels(step.labels)
@@ -209,11 +210,11 @@ func TestTour(t *testing.T) {
 	p.expect(`lab.live.diagram.cursor !== null`, "true")
 }
 
-// screenshot saves a step if the flag is set. Step 0 is the first screen.
-func (p page) screenshot(step int) {
+// screenshot saves the window if the flag is set. Step 0 of the tour is the first screen.
+func (p page) screenshot(name any) {
 	if *screenshots != "" {
 		require.NoError(p.t, p.AwaitFrame())
-		require.NoError(p.t, p.Screenshot(filepath.Join(*screenshots, fmt.Sprint(step, ".png")), false))
+		require.NoError(p.t, p.Screenshot(filepath.Join(*screenshots, fmt.Sprint(name, ".png")), false))
 	}
 }
 

@@ -111,7 +111,7 @@ func (v value) isUnfinished() bool { return v.stat.Unfinished > 0 }
 func Differences(runs []lab.Run, series []lab.Series) []Difference {
 	var ds []Difference
 	ds = append(ds, describeByzantine(runs)...)
-	ds = append(ds, describePhases(runs)...)
+	ds = append(ds, describeOutages(runs)...)
 	var alike []string
 	occurred := func(v value) bool { return v.stat.Max > 0 }
 	for _, w := range measuresToCompare {
@@ -247,31 +247,24 @@ func describeByzantine(runs []lab.Run) []Difference {
 	return ds
 }
 
-// describePhases describes, for each protocol, the last time without a leader in the diagram.
-func describePhases(runs []lab.Run) []Difference {
+// describeOutages describes each time without a leader in the diagram.
+func describeOutages(runs []lab.Run) []Difference {
 	var ds []Difference
 	for _, r := range runs {
-		all := Phases(r)
-		last := len(all)
-		for i := len(all) - 1; i >= 0 && (i == len(all)-1 || all[i].To == all[i+1].From); i-- {
-			last = i
+		for _, o := range Outages(r) {
+			var parts []string
+			for _, p := range o.Phases {
+				parts = append(parts,
+					formatDuration(float64(p.To-p.From))+" of "+phaseName(p, r.Protocol))
+			}
+			ds = append(ds, Difference{
+				Drawn: true,
+				Text: fmt.Sprintf("%s has no leader that can commit for %s %s. From %s on: %s.",
+					ProtocolName(r.Protocol), o.Length, o.Cause, formatDuration(float64(o.From)),
+					joinWords(parts)),
+				Show: windowWithMargin(o.From, o.To, r.Duration),
+			})
 		}
-		var parts []string
-		for _, p := range all[last:] {
-			parts = append(parts, formatDuration(float64(p.To-p.From))+" of "+phaseName(p,
-				r.Protocol))
-		}
-		if len(parts) == 0 {
-			continue
-		}
-		from, to := all[last].From, all[len(all)-1].To
-		ds = append(ds, Difference{
-			Drawn: true,
-			Text: fmt.Sprintf("In the run shown, %s has no leader that can commit for %s%s: "+
-				"%s.", ProtocolName(r.Protocol), atLeast[r.Measures.Leaderless > 0],
-				formatDuration(float64(to-from)), joinWords(parts)),
-			Show: windowWithMargin(from, to, r.Duration),
-		})
 	}
 	return ds
 }

@@ -82,7 +82,7 @@ func (a article) report(t *testing.T, scenario string, seeds int) string {
 		runs, series = append(runs, *run), append(series, s)
 	}
 	var page strings.Builder
-	require.NoError(t, Write(&page, runs, series, lab.CostModel()))
+	require.NoError(t, Write(&page, []Section{{runs, series}}, lab.CostModel()))
 	return page.String()
 }
 

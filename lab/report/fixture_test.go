@@ -27,8 +27,8 @@ func (b *runBuilder) role(at lab.Micros, server int, name string, epoch int64, l
 	b.add(lab.Event{At: at, Kind: lab.Role, Server: server, Name: name, Epoch: epoch, Index: -1, Peer: leader})
 }
 
-func (b *runBuilder) serve(at lab.Micros, server int, epoch int64) {
-	b.add(lab.Event{At: at, Kind: lab.Serve, Server: server, Epoch: epoch, Index: -1})
+func (b *runBuilder) serve(at lab.Micros, server int, epoch int64, name string) {
+	b.add(lab.Event{At: at, Kind: lab.Serve, Name: name, Server: server, Epoch: epoch, Index: -1})
 }
 
 // write adds the events of a replicated write and returns the time of the commit. names are the
@@ -82,7 +82,7 @@ func leaderCrash(protocol string) lab.Run {
 		} else {
 			m.role(0, s, follow, 1, 5)
 		}
-		m.serve(10, s, 1)
+		m.serve(10, s, 1, map[bool]string{true: "leads", false: "follows"}[s == 5])
 	}
 	for i := range 12 {
 		m.write(lab.Micros(5+9*i)*lab.Millisecond, 5, []int{1, 2, 3, 4}, names, 1, int64(i+1), 1+i%2)
@@ -92,7 +92,7 @@ func leaderCrash(protocol string) lab.Run {
 	m.add(lab.Event{At: crash - 800, Kind: lab.Propose, Server: 5, Epoch: 1, Index: 13, Command: 13})
 	m.add(lab.Event{At: crash - 800, Kind: lab.Fsync, Server: 5, Epoch: 1, Index: 13, Name: "log", Dur: 700})
 	m.run.Commands = append(m.run.Commands, lab.Command{ID: 13, Client: 1, Op: "write", Sent: crash - 1200, Done: crash + 300*lab.Millisecond, Server: 5, Tries: 2, Fate: lab.CutOff, Why: "only S5 had it, and S5 was not there when S4 was elected", Epoch: 1, Index: 13})
-	m.run.Marks = []lab.Mark{{At: crash, Text: "crash the leader, S5"}}
+	m.run.Marks = []lab.Mark{{At: crash, Text: "at 120ms crash leader: server 5"}}
 	m.add(lab.Event{At: crash, Kind: lab.Crash, Server: 5, Epoch: 1, Index: -1, Note: "nothing unsynced"})
 	noticed := crash + 40*lab.Millisecond
 	if usesRaftTerms(protocol) {
@@ -106,7 +106,8 @@ func leaderCrash(protocol string) lab.Run {
 		}
 		m.send(elected, 4, s, map[bool]string{false: "NEWLEADER", true: "MsgApp"}[usesRaftTerms(protocol)], 2, 0, 600)
 	}
-	m.serve(served, 4, 2)
+	m.serve(served, 4, 2, "leads")
+	m.run.Outages = []lab.Outage{{From: crash, To: served, Faults: m.run.Marks}}
 	for i := range 12 {
 		m.write(served+lab.Micros(2+9*i)*lab.Millisecond, 4, []int{1, 2, 3}, names, 2, int64(i+1), 1+i%2)
 	}
@@ -115,7 +116,7 @@ func leaderCrash(protocol string) lab.Run {
 	m.role(back+lab.Millisecond, 5, follow, 2, 4)
 	m.add(lab.Event{At: back + 2*lab.Millisecond, Kind: lab.Sync, Server: 4, Peer: 5, Name: "TRUNC", Epoch: 2, Index: 12})
 	m.add(lab.Event{At: back + 3*lab.Millisecond, Kind: lab.Cut, Server: 5, Epoch: 1, Index: 13, Command: 13})
-	m.serve(back+5*lab.Millisecond, 5, 2)
+	m.serve(back+5*lab.Millisecond, 5, 2, "follows")
 	m.add(lab.Event{At: 700 * lab.Millisecond, Kind: lab.StaleRead, Server: 1, Client: 2, Command: len(m.run.Commands) + 1, Dur: 500, Epoch: 2, Index: 3})
 	m.run.Commands = append(m.run.Commands, lab.Command{ID: len(m.run.Commands) + 1, Client: 2, Op: "local", Sent: 699500, Done: 700000, OK: true, Server: 1, Stale: 2})
 	slices.SortStableFunc(m.run.Events, func(a, b lab.Event) int { return int(a.At - b.At) })

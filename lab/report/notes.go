@@ -56,6 +56,14 @@ func SystemNotes(series []lab.Series) (notes []string) {
 	return notes
 }
 
+// Notes returns all notes on the series of a scenario.
+func Notes(series []lab.Series) (notes []string) {
+	if note := UndetectedNote(series); note != "" {
+		notes = append(notes, note)
+	}
+	return append(notes, SystemNotes(series)...)
+}
+
 // diagramMeasures are the measures that a reader takes from a diagram.
 var diagramMeasures = []string{
 	"timeToLeader", "unavailable", "elections", "leaders", "staleReads", "ackLatency.p50",

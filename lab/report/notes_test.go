@@ -18,7 +18,7 @@ func TestPageNamesUntypicalRun(t *testing.T) {
 			runs = append(runs, lab.Run{Scenario: "s", Protocol: lab.Raft, Measures: m})
 		}
 		var b strings.Builder
-		require.NoError(t, Write(&b, runs[:1], []lab.Series{lab.Aggregate(runs)}, ""))
+		require.NoError(t, Write(&b, []Section{{runs[:1], []lab.Series{lab.Aggregate(runs)}}}, ""))
 		return b.String()
 	}
 	assert.True(t, strings.Contains(page(9, 4, 4), "is 9 s, but the median is 4 s"))
@@ -29,7 +29,7 @@ func TestPageNamesUntypicalRun(t *testing.T) {
 func TestPageNamesUndetectedFault(t *testing.T) {
 	var b strings.Builder
 	series := []lab.Series{{Scenario: "s", Protocol: lab.ZooKeeper, Seeds: 5, Undetected: 4}}
-	require.NoError(t, Write(&b, nil, series, ""))
+	require.NoError(t, Write(&b, []Section{{nil, series}}, ""))
 	assert.True(t, strings.Contains(b.String(), "Undetected fault: zookeeper in 4 of 5 runs"))
 }
 

@@ -21,7 +21,7 @@ type packedRun struct {
 	Servers  int           `json:"servers"`
 	Duration lab.Micros    `json:"duration"`
 	Marks    []lab.Mark    `json:"marks"`
-	Phases   []Phase       `json:"phases"`
+	Outages  []Outage      `json:"outages"`
 	Gaps     []Window      `json:"gaps"`   // parts of the run without routine events
 	Hidden   bool          `json:"hidden"` // the run is not shown at first
 	Commands []lab.Command `json:"commands"`
@@ -62,8 +62,8 @@ type columnWriter struct {
 }
 
 func pack(r lab.Run) packedRun {
-	phases := Phases(r)
-	r, gaps := reduce(r, phases, maxEvents)
+	outages := Outages(r)
+	r, gaps := reduce(r, outages, maxEvents)
 	w := columnWriter{
 		indexes: map[string]int64{},
 		columns: make([][]int64, columns),
@@ -83,7 +83,7 @@ func pack(r lab.Run) packedRun {
 		Duration: r.Duration,
 		Marks:    Steps(r.Marks),
 		Focus:    r.Focus,
-		Phases:   phases,
+		Outages:  outages,
 		Gaps:     gaps,
 		Commands: r.Commands,
 		Strings:  w.strings,
@@ -151,7 +151,7 @@ func compress(v any) (string, error) {
 		return "", fmt.Errorf("encode the events: %w", err)
 	}
 	var b bytes.Buffer
-	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
+	z, err := gzip.NewWriterLevel(&b, gzip.DefaultCompression)
 	if err == nil {
 		_, err = z.Write(raw)
 	}

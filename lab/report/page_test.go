@@ -14,6 +14,7 @@ import (
 
 	"zebu/internal/dev/browser"
 	"zebu/internal/dev/level"
+	"zebu/internal/dev/wait"
 	"zebu/lab"
 )
 
@@ -29,12 +30,12 @@ func screenshot(t *testing.T, p *browser.Page, name string) {
 }
 
 // open writes a report and opens it in the browser.
-func open(t *testing.T, b *browser.Browser, runs []lab.Run, series []lab.Series) *browser.Page {
+func open(t *testing.T, b *browser.Browser, sections ...Section) *browser.Page {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "report.html")
 	f, err := os.Create(file)
 	require.NoError(t, err)
-	require.NoError(t, Write(f, runs, series, sampleCost))
+	require.NoError(t, Write(f, sections, sampleCost))
 	require.NoError(t, f.Close())
 	p, err := b.Open("file://"+file, 1280, 900)
 	require.NoError(t, err)
@@ -54,7 +55,7 @@ func TestPage(t *testing.T) {
 	level.NeedAll(t)
 	b := browser.ForTest(t)
 	runs, series := sample()
-	p := open(t, b, runs, series)
+	p := open(t, b, Section{runs, series})
 	check(t, p, `document.querySelectorAll("figure .needs-script").length`, 0)
 	// Shown as text, not as markup.
 	check(t, p, `document.body.innerText.includes("onmouseover")`, true)
@@ -69,9 +70,45 @@ func TestPage(t *testing.T) {
 	t.Run("point", func(t *testing.T) { pointAt(t, p) })
 	t.Run("appearance", func(t *testing.T) { appearance(t, p) })
 	t.Run("events", func(t *testing.T) { roundTrip(t, p, runs) })
+	t.Run("laptop", func(t *testing.T) { laptop(t, b) })
 	if problems := p.Problems(); len(problems) > 0 {
 		t.Errorf("the page has problems:\n%s", strings.Join(problems, "\n"))
 	}
+}
+
+// laptop checks a report of simulated runs in a window of 1280 by 620 pixels.
+func laptop(t *testing.T, b *browser.Browser) {
+	own, err := lab.ParseScenario("own", "leader 1\nduration 4s\nwriters 2 every 50ms\n"+
+		"at 100ms isolate server 1 server 2\nat 2s heal\nat 3s crash leader")
+	require.NoError(t, err)
+	var sections []Section
+	for _, sc := range []*lab.Scenario{own, lab.Lookup("reads-lagging"), lab.Lookup("byzantine-too-many")} {
+		var s Section
+		for _, protocol := range []string{lab.ZAB, lab.Raft} {
+			run, series, err := lab.Sweep(sc, protocol, 1, 1)
+			require.NoError(t, err)
+			s.Runs, s.Series = append(s.Runs, *run), append(s.Series, series)
+		}
+		sections = append(sections, s)
+	}
+	p := open(t, b, sections...)
+	require.NoError(t, p.Resize(1280, 620))
+	check(t, p, `lab.diagrams.get("own").outageChart.groups.map((g) => g.title.replace(/crash \S+/, "crash") + g.outages.length)`,
+		[]string{"No leader after isolate S1 S2 at 100 ms2", "No leader after crash at 3 s2"})
+	check(t, p, `((d) => (d.paint(), d.canvas.clientHeight - d.outageChart.height <= 620))(lab.diagrams.get("own"))`, true)
+	check(t, p, `((e) => e.scrollWidth <= e.clientWidth)(document.querySelector("#summary .scroll"))`, true)
+	check(t, p, `lab.chartOfAll([{protocol: "zab", outages: Array.from({length: 11}, (_, to) => ({from: 0, to, cause: ""}))}])
+		.groups.map((g) => g.outages[0]?.to ?? g.title).join()`, "3,Shorter outages, listed below: 3")
+
+	require.NoError(t, p.Eval(`lab.ready`, nil))
+	require.NoError(t, p.Click(`nav [href="#byzantine-too-many"]`))
+	require.NoError(t, p.Await(`history.state?.id === "byzantine-too-many"`, 120))
+	require.NoError(t, p.Eval(`window.isOld = true; location.reload()`, nil))
+	wait.Until(t, "the page has reloaded", func() bool {
+		var loaded bool
+		return p.Eval(`!window.isOld && lab.ready.then(() => true)`, &loaded) == nil && loaded
+	})
+	check(t, p, `Math.abs(document.getElementById("byzantine-too-many").getBoundingClientRect().top) < 20`, true)
 }
 
 // roundTrip checks that the page has unpacked the events that were packed.

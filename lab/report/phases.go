@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"slices"
 
 	"zebu/lab"
 )
@@ -22,64 +23,19 @@ type Phase struct {
 //   - discover: the new leader chooses an epoch that a quorum accepts (phase 1 of ZAB).
 //   - establish: the new leader synchronises a quorum (phase 2 of ZAB), or commits the first
 //     entry of its term (Raft).
+//   - interrupted: the leader cannot commit, and then continues without an election.
 //   - unfinished: the run ends without a leader.
 const (
-	detect     = "detect"
-	elect      = "elect"
-	discover   = "discover"
-	establish  = "establish"
-	unfinished = "unfinished"
+	detect      = "detect"
+	elect       = "elect"
+	discover    = "discover"
+	establish   = "establish"
+	interrupted = "interrupted"
+	unfinished  = "unfinished"
 )
 
 // waiting is the name of [detect] if there was no leader before.
 const waiting = "waiting"
-
-// Phases returns the phases before each leader of a run: until a server has started an election,
-// until a leader was elected, and until it could commit.
-func Phases(r lab.Run) []Phase {
-	var phases []Phase
-	p := roleTracker{
-		run:           r,
-		role:          map[int]string{},
-		up:            map[int]bool{},
-		elected:       map[int]lab.Micros{},
-		firstSync:     map[int]lab.Micros{},
-		lastFault:     -1,
-		electionStart: -1,
-	}
-	for _, e := range r.Events {
-		if e.Kind == lab.Serve && isLeader(p.role[e.Server]) {
-			phases = append(phases, p.phases(e)...)
-		}
-		p.handleEvent(e)
-	}
-	if d := r.Measures.Leaderless; d > 0 {
-		phases = append(phases, Phase{
-			Kind: unfinished,
-			Name: "unfinished outage",
-			Text: "There is still no leader after " + formatDuration(float64(d)) + ".",
-			From: r.Duration - d,
-			To:   r.Duration,
-		})
-	}
-	return phases
-}
-
-// roleTracker tracks the roles of servers in a run.
-type roleTracker struct {
-	run       lab.Run
-	role      map[int]string
-	up        map[int]bool       // servers whose process runs
-	elected   map[int]lab.Micros // when a server was elected
-	firstSync map[int]lab.Micros // when it first synchronised a learner after that
-	leader    int                // the last server that could commit as leader; 0 if none
-	// When the leader was lost, 0 before the first leader, -1 if there is a leader.
-	leaderLostAt lab.Micros
-	lastFault    lab.Micros // time of the last fault; -1 if there was none
-	lastCommit   lab.Micros // when the leader last committed an entry
-	// When the first server started the current election; -1 if there is none.
-	electionStart lab.Micros
-}
 
 func isLeader(role string) bool {
 	return role == "leading" || role == "leader" || role == "primary"
@@ -90,110 +46,82 @@ func isLooking(role string) bool {
 		role == "view-change"
 }
 
-func (t *roleTracker) handleEvent(e lab.Event) {
-	switch e.Kind {
-	case lab.Role:
-		switch {
-		case isLeader(e.Name) && !isLeader(t.role[e.Server]):
-			t.elected[e.Server] = e.At
-			delete(t.firstSync, e.Server)
-		case isLooking(e.Name) && t.electionStart < 0:
-			t.electionStart = e.At
-		case e.Server == t.leader && isLeader(t.role[e.Server]) && t.leaderLostAt < 0 &&
-			t.lastFault < 0:
-			t.leaderLostAt = e.At // it stepped down
-		}
-		t.role[e.Server] = e.Name
-		if e.Name != "down" {
-			t.up[e.Server] = true
-		}
-	case lab.Partition, lab.SlowLink, lab.SlowDisk, lab.Clock, lab.Byzantine, lab.Pause:
-		if t.electionStart < 0 {
-			t.lastFault = e.At
-		}
-	case lab.Sync:
-		if _, ok := t.firstSync[e.Server]; !ok {
-			t.firstSync[e.Server] = e.At
-		}
-	case lab.Commit:
-		if e.Server == t.leader {
-			t.lastCommit = e.At
-		}
-	case lab.Restart:
-		t.up[e.Server] = true
-		if t.leaderLostAt >= 0 && len(t.up) == lab.Quorum(t.run.Protocol, t.run.Servers) {
-			// This server completes a quorum. Before, no server could be elected.
-			t.leader, t.leaderLostAt = 0, e.At
-			if t.electionStart >= 0 {
-				t.electionStart = e.At
-			}
-		}
-	case lab.Crash:
-		delete(t.role, e.Server)
-		delete(t.up, e.Server)
-		if e.Server == t.leader {
-			t.leaderLostAt, t.electionStart = e.At, -1
-		}
-	case lab.Serve:
-		if isLeader(t.role[e.Server]) {
-			t.leader, t.leaderLostAt, t.lastFault, t.electionStart = e.Server, -1, -1, -1
-		}
-	}
+// takeover has the times at which the phases of an outage begin.
+type takeover struct {
+	leader                 int        // 0 if the old one continues
+	electing               lab.Micros // -1 if no server has started an election
+	elected, synchronising lab.Micros
 }
 
-// phases returns the phases that have ended with the event served.
-func (t *roleTracker) phases(served lab.Event) []Phase {
-	elected, ok := t.elected[served.Server]
-	alreadyLeads := t.leader == served.Server && t.leaderLostAt < 0
-	if !ok || alreadyLeads {
-		return nil
-	}
-	began := t.leaderLostAt
-	if began < 0 {
-		// The old leader still runs, but there was a fault. It may have committed entries after
-		// that.
-		began = t.lastFault
-		if began >= 0 && t.lastCommit > began {
-			began = t.lastCommit
+// findTakeover finds the new leader in the events of an outage, and how it got there.
+func findTakeover(r lab.Run, o lab.Outage) takeover {
+	from, _ := slices.BinarySearchFunc(r.Events, o.From, compareTime)
+	to, _ := slices.BinarySearchFunc(r.Events, o.To+1, compareTime)
+	events, t := r.Events[from:to], takeover{electing: -1, elected: o.From}
+	for _, e := range events {
+		if e.Kind == lab.Serve && e.Name == "leads" && e.At == o.To {
+			t.leader = e.Server
 		}
 	}
-	if began < 0 {
-		return nil
+	leads := false // a PBFT primary can have its role before the outage begins
+	for _, e := range events {
+		if e.Kind == lab.Role && e.Server == t.leader {
+			if isLeader(e.Name) && !leads {
+				t.elected = e.At
+			}
+			leads = isLeader(e.Name)
+		}
 	}
-	elected = max(elected, began) // a PBFT primary has its role before a quorum runs
-	electionStart := t.electionStart
-	if electionStart < began || electionStart > elected {
-		electionStart = began
+	t.synchronising = t.elected
+	for _, e := range slices.Backward(events) {
+		switch {
+		case e.Kind == lab.Role && isLooking(e.Name) && e.At <= t.elected:
+			t.electing = e.At
+		case e.Kind == lab.Sync && e.Server == t.leader && e.At >= t.elected &&
+			family(r.Protocol) == lab.ZAB:
+			t.synchronising = e.At
+		}
 	}
-	var phases []Phase
-	add := func(kind, name, text string, from, to lab.Micros) {
+	return t
+}
+
+// phasesOf divides an outage of a run into phases.
+func phasesOf(r lab.Run, o lab.Outage) (phases []Phase) {
+	from := o.From
+	add := func(kind, name, text string, to lab.Micros) {
 		if to > from {
-			phases = append(phases, Phase{
-				Kind: kind,
-				Name: name,
-				Text: text + " " + formatDuration(float64(to-from)) + ".",
-				From: from,
-				To:   to,
-			})
+			text += " " + formatDuration(float64(to-from)) + "."
+			phases = append(phases, Phase{Kind: kind, Name: name, Text: text, From: from, To: to})
+			from = to
 		}
 	}
-	w, ok := phaseWords[family(t.run.Protocol)]
+	if o.Unfinished {
+		add(unfinished, "unfinished outage", "There is still no leader after", o.To)
+		return phases
+	}
+	t := findTakeover(r, o)
+	if t.leader == 0 {
+		add(interrupted, "waiting for the same leader",
+			"The leader continues without an election. It could not commit for", o.To)
+		return phases
+	}
+	w, ok := phaseWords[family(r.Protocol)]
 	if !ok {
 		w = phaseWords[lab.Raft]
 	}
-	name, text := "failure detection", w.detect
-	if t.leader == 0 {
+	name, text, leader := "failure detection", w.detect, serverName(t.leader)
+	if o.AfterQuorum {
 		name, text = waiting, w.wait
 	}
-	add(detect, name, text, began, electionStart)
-	add(elect, w.election, fmt.Sprintf(w.elect, serverName(served.Server)), electionStart, elected)
-	if first, ok := t.firstSync[served.Server]; ok && family(t.run.Protocol) == lab.ZAB {
-		add(discover, "discovery", fmt.Sprintf("Discovery (phase 1): a quorum sends its epochs "+
-			"to %s, and promises not to follow a leader with an older epoch than the new "+
-			"one:", serverName(served.Server)), elected, first)
-		elected = first
+	if t.electing < 0 { // as after a reconfiguration, or the restart of a PBFT primary
+		add(elect, "takeover", "Until "+leader+" takes the lead:", t.elected)
 	}
-	add(establish, w.short, fmt.Sprintf(w.establish, serverName(served.Server)), elected, served.At)
+	add(detect, name, text, t.electing)
+	add(elect, w.election, fmt.Sprintf(w.elect, leader), t.elected)
+	add(discover, "discovery", fmt.Sprintf("Discovery (phase 1): a quorum sends its epochs to %s, "+
+		"and promises not to follow a leader with an older epoch than the new one:", leader),
+		t.synchronising)
+	add(establish, w.short, fmt.Sprintf(w.establish, leader), o.To)
 	return phases
 }
 

@@ -24,6 +24,7 @@ import (
 const renderImage = `(() => {
 	const d = lab.diagrams.get(%q);
 	for (const p of d.panels) p.hidden = !%q.includes(p.trace.protocol);
+	if (d.subject.focus !== "leader") d.chart = new lab.OutageChart([]);
 	d.paint(1.5, 900);
 	return d.canvas.toDataURL().split(",")[1];
 })()`

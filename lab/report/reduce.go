@@ -42,9 +42,9 @@ func isRoutine(events []lab.Event, i int) bool {
 }
 
 // reduce removes routine events from a run with more than limit events. It returns the parts of the
-// run where it has removed some. It keeps those in the phases without a leader. Near events that
+// run where it has removed some. It keeps those in outages. Near events that
 // are not routine, it keeps as many as the limit permits.
-func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
+func reduce(r lab.Run, outages []Outage, limit int) (lab.Run, []Window) {
 	var gaps []Window
 	if r.SkipFrom < r.SkipUntil {
 		gaps = append(gaps, Window{r.SkipFrom, r.SkipUntil})
@@ -58,7 +58,7 @@ func reduce(r lab.Run, phases []Phase, limit int) (lab.Run, []Window) {
 	if len(r.Events) <= limit {
 		return r, gaps
 	}
-	kept := windowsToKeep(r, phases, limit)
+	kept := windowsToKeep(r, outages, limit)
 	inside := func(t lab.Micros) bool {
 		i, found := slices.BinarySearchFunc(kept, t, func(w Window, t lab.Micros) int {
 			return cmp.Compare(w.From, t)
@@ -108,16 +108,16 @@ func isMessage(e lab.Event) bool {
 
 // windowsToKeep returns the parts of a run to keep. They include everything that is not routine,
 // with the greatest margin for which the number of events stays within the limit.
-func windowsToKeep(r lab.Run, phases []Phase, limit int) []Window {
+func windowsToKeep(r lab.Run, outages []Outage, limit int) []Window {
 	moments := []Window{{}}
 	for i, e := range r.Events {
 		if !isRoutine(r.Events, i) {
 			moments = append(moments, Window{e.At, e.At})
 		}
 	}
-	for _, p := range phases {
-		if p.Kind != unfinished { // that can be most of the run
-			moments = append(moments, Window{p.From, p.To})
+	for _, o := range outages {
+		if !o.Unfinished { // that can be most of the run
+			moments = append(moments, o.Window)
 		}
 	}
 	slices.SortStableFunc(moments, func(a, b Window) int { return cmp.Compare(a.From, b.From) })

@@ -50,10 +50,15 @@ func readAsset(name string) (string, error) {
 	return string(raw), nil
 }
 
-// Write writes the page. The runs are shown in diagrams, the series in tables. Runs and series of
-// the same scenario share a section, in the given order. cost describes the cost model; its
-// paragraphs are separated by empty lines.
-func Write(w io.Writer, runs []lab.Run, series []lab.Series, cost string) error {
+// Section has the results of one scenario. The runs are shown in diagrams, the series in tables.
+type Section struct {
+	Runs   []lab.Run
+	Series []lab.Series
+}
+
+// Write writes the page. cost describes the cost model; its paragraphs are separated by empty
+// lines.
+func Write(w io.Writer, sections []Section, cost string) error {
 	css, js, err := Assets()
 	if err != nil {
 		return err
@@ -76,19 +81,35 @@ func Write(w io.Writer, runs []lab.Run, series []lab.Series, cost string) error 
 	}
 	p := page{CSS: template.CSS(css), JS: template.JS(js + start), Cost: paragraphs(cost)}
 	p.Legend = template.HTML(legend)
-	p.Title, p.Has = pageTitle(runs, series)
-	for _, name := range scenarios(runs, series) {
-		s, err := newScenario(name, runs, series)
+	var runs []lab.Run
+	var series []lab.Series
+	names := map[string]bool{"reading": true, "summary": true, "cost": true} // the page's own ids
+	titles := map[string]bool{}
+	for _, section := range sections {
+		s, err := newScenario(section.Runs, section.Series)
 		if err != nil {
 			return err
 		}
+		s.Name, s.Title = unique(names, s.Name, "%s-%d"), unique(titles, s.Title, "%s (%d)")
 		p.Scenarios = append(p.Scenarios, s)
+		runs, series = append(runs, section.Runs...), append(series, section.Series...)
 	}
+	p.Title, p.Has = pageTitle(runs, series)
 	p.OverviewTitles, p.Overview = overview(p.Scenarios, series)
 	if err := t.Execute(w, p); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
 	return nil
+}
+
+// unique adds a text to those that are taken. If it is among them, it gets a number.
+func unique(taken map[string]bool, text, numbered string) string {
+	free := text
+	for n := 2; taken[free]; n++ {
+		free = fmt.Sprintf(numbered, text, n)
+	}
+	taken[free] = true
+	return free
 }
 
 // pageTitle returns the title of the page, and the protocols on it. Both forms of Raft count as
@@ -177,6 +198,7 @@ type scenario struct {
 	Seeds                             int
 	Servers                           int
 	Columns                           []string // protocols in the table
+	series                            []lab.Series
 	RunDifferences, SeriesDifferences []Difference
 	Table                             []row
 	Zero                              []string // titles of measures that are always 0
@@ -253,29 +275,8 @@ type readRow struct {
 	Median, Max          string
 }
 
-// scenarios returns the names of all scenarios in the order in which they first occur.
-func scenarios(runs []lab.Run, series []lab.Series) []string {
-	var names []string
-	add := func(name string) {
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	for _, r := range runs {
-		add(r.Scenario)
-	}
-	for _, s := range series {
-		add(s.Scenario)
-	}
-	return names
-}
-
-func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, error) {
-	runs = slices.DeleteFunc(slices.Clone(runs), func(r lab.Run) bool { return r.Scenario != name })
-	series = slices.DeleteFunc(slices.Clone(series), func(s lab.Series) bool {
-		return s.Scenario != name
-	})
-	s := scenario{Name: name, Title: name}
+func newScenario(runs []lab.Run, series []lab.Series) (scenario, error) {
+	s := scenario{series: series}
 	for _, d := range Differences(runs, series) {
 		if d.Drawn {
 			s.RunDifferences = append(s.RunDifferences, d)
@@ -284,7 +285,8 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 		}
 	}
 	for _, one := range series {
-		s.Title, s.Servers, s.Seeds = one.Title, one.Servers, max(s.Seeds, one.Seeds)
+		s.Name, s.Title = one.Scenario, one.Title
+		s.Servers, s.Seeds = one.Servers, max(s.Seeds, one.Seeds)
 		s.Columns = append(s.Columns, one.Protocol)
 		s.Setups = append(s.Setups, ProtocolName(one.Protocol)+": "+one.Setup)
 		if one.Violations > 0 {
@@ -293,13 +295,10 @@ func newScenario(name string, runs []lab.Run, series []lab.Series) (scenario, er
 					formatCount(one.Violations, "violation", "violations")))
 		}
 	}
-	if note := UndetectedNote(series); note != "" {
-		s.Warnings = append(s.Warnings, note)
-	}
-	s.Warnings = append(s.Warnings, SystemNotes(series)...)
+	s.Warnings = Notes(series)
 	var packed []packedRun
 	for _, r := range runs {
-		s.Title, s.About, s.Servers = r.Title, r.About, r.Servers
+		s.Name, s.Title, s.About, s.Servers = r.Scenario, r.Title, r.About, r.Servers
 		for _, v := range r.Violations {
 			s.Violations = append(s.Violations, ProtocolName(r.Protocol)+": "+v)
 		}
@@ -456,10 +455,7 @@ func overview(all []scenario, series []lab.Series) (titles []string, rows []over
 	}
 	for _, s := range all {
 		first := len(rows)
-		for _, one := range series {
-			if one.Scenario != s.Name {
-				continue
-			}
+		for _, one := range s.series {
 			r := overviewRow{
 				Name:     s.Name,
 				Title:    s.Title,

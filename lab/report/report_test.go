@@ -16,7 +16,7 @@ func renderSample(t *testing.T) string {
 	t.Helper()
 	runs, series := sample()
 	var b bytes.Buffer
-	require.NoError(t, Write(&b, runs, series, sampleCost))
+	require.NoError(t, Write(&b, []Section{{runs, series}}, sampleCost))
 	return b.String()
 }
 
@@ -41,7 +41,7 @@ func TestWriteEscapes(t *testing.T) {
 		series[i].Stats[0].Title = unsafeHTML
 	}
 	var b bytes.Buffer
-	require.NoError(t, Write(&b, runs, series, unsafeHTML))
+	require.NoError(t, Write(&b, []Section{{runs, series}}, unsafeHTML))
 	assert.NotContains(t, b.String(), "<b onmouseover", "text from outside has become markup")
 	assert.Equal(t, 1, strings.Count(b.String(), "</script>"),
 		"text from outside has become markup")
@@ -63,8 +63,8 @@ func TestDifferences(t *testing.T) {
 		got = append(got, d.Text)
 	}
 	want := []string{
-		"In the run shown, ZAB has no leader that can commit for 243 ms: 40.1 ms of detecting that the leader has failed, 200 ms of election, 1.2 ms of discovery and 1.8 ms of synchronisation.",
-		"In the run shown, Raft has no leader that can commit for 155 ms: 150 ms of waiting for an election timeout, 1.7 ms of election and 3 ms of committing the term's first entry.",
+		"ZAB has no leader that can commit for 243 ms after crash S5 at 120 ms. From 120 ms on: 40.1 ms of detecting that the leader has failed, 200 ms of election, 1.2 ms of discovery and 1.8 ms of synchronisation.",
+		"Raft has no leader that can commit for 155 ms after crash S5 at 120 ms. From 120 ms on: 150 ms of waiting for an election timeout, 1.7 ms of election and 3 ms of committing the term's first entry.",
 		"Time from the fault or startup until a leader can commit: 240 ms with ZAB and 160 ms with Raft (medians of 100 seeds; 99th percentiles 390 ms and 390 ms); ZAB took 1.5 times what Raft took.",
 		"Entries removed from logs: 0 with ZAB and 1 with Raft (medians of 100 seeds; 99th percentiles 2 and 2).",
 		"Messages between servers per commit: 12 with ZAB and 9 with Raft (medians of 100 seeds; 99th percentiles 13 and 13); ZAB sent 1.33 times what Raft sent.",
@@ -115,7 +115,7 @@ func TestPhases(t *testing.T) {
 			{At: 9000, Kind: lab.Serve, Server: 3, Name: "leads"},
 		},
 	}
-	got := Phases(r)
+	got := phasesOf(r, lab.Outage{From: 1000, To: 9000})
 	want := []Window{{1000, 5000}, {5000, 7500}, {7500, 9000}}
 	if len(got) != len(want) {
 		t.Fatalf("phases %+v, expected %v", got, want)
@@ -127,59 +127,24 @@ func TestPhases(t *testing.T) {
 	}
 }
 
-// TestPhasesBeginWithAQuorum starts servers one by one. Before the third one, no leader could be
-// elected, so that time does not count.
-func TestPhasesBeginWithAQuorum(t *testing.T) {
-	r := lab.Run{
-		Protocol: lab.ZAB,
-		Servers:  5,
-		Events: []lab.Event{
-			{At: 0, Kind: lab.Restart, Server: 1},
-			{At: 0, Kind: lab.Role, Server: 1, Name: "looking"},
-			{At: 500, Kind: lab.Restart, Server: 2},
-			{At: 1000, Kind: lab.Restart, Server: 3},
-			{At: 3000, Kind: lab.Role, Server: 3, Name: "leading"},
-			{At: 4000, Kind: lab.Role, Server: 3, Name: "leading", Epoch: 1},
-			{At: 4000, Kind: lab.Serve, Server: 3, Name: "leads"},
-		},
+func TestPhasesOfScenarios(t *testing.T) {
+	for _, c := range []struct{ scenario, protocol, cause, phases string }{
+		{"one-by-one", lab.Raft, "after startup, once a quorum runs", "waiting, election, first entry of the term"},
+		{"cold-start", lab.ZAB, "after power S1 S2 S3 S4 S5 at 593 ms, once a quorum runs", "election, discovery, synchronisation"},
+		{"membership", lab.ZAB, "after remove S5 at 3 s", "takeover"},
+		{"leader-pause", lab.Raft, "after pause S3 at 500 ms", "waiting for the same leader"},
+	} {
+		r, err := lab.Execute(lab.Lookup(c.scenario), c.protocol, 1, true)
+		require.NoError(t, err)
+		outages := Outages(*r)
+		require.Len(t, outages, 1, c.scenario)
+		var names []string
+		for _, p := range outages[0].Phases {
+			names = append(names, p.Name)
+		}
+		assert.Equal(t, c.cause, outages[0].Cause)
+		assert.Equal(t, c.phases, strings.Join(names, ", "))
 	}
-	got := Phases(r)
-	require.Len(t, got, 2)
-	assert.Equal(t, elect, got[0].Kind)
-	assert.EqualValues(t, 1000, got[0].From)
-	assert.EqualValues(t, 3000, got[0].To)
-	assert.Equal(t, establish, got[1].Kind)
-	assert.EqualValues(t, 4000, got[1].To)
-}
-
-// TestPhasesAfterTotalLoss stops all servers and starts them again. The time without a majority
-// does not count.
-func TestPhasesAfterTotalLoss(t *testing.T) {
-	r := lab.Run{Protocol: lab.Raft, Servers: 3}
-	add := func(at lab.Micros, kind lab.Kind, server int, name string) {
-		r.Events = append(r.Events, lab.Event{At: at, Kind: kind, Server: server, Name: name})
-	}
-	for s := 1; s <= 3; s++ {
-		add(0, lab.Role, s, map[bool]string{true: "leader", false: "follower"}[s == 1])
-	}
-	add(0, lab.Serve, 1, "leads")
-	for s := 1; s <= 3; s++ {
-		add(1000, lab.Crash, s, "")
-		add(1000, lab.Role, s, "down")
-	}
-	for s := 1; s <= 3; s++ {
-		add(5000, lab.Restart, s, "")
-		add(5000, lab.Role, s, "follower")
-	}
-	add(9000, lab.Role, 2, "candidate")
-	add(9500, lab.Role, 2, "leader")
-	add(9900, lab.Serve, 2, "leads")
-	got := Phases(r)
-	require.Len(t, got, 3)
-	assert.Equal(t, waiting, got[0].Name)
-	assert.EqualValues(t, 5000, got[0].From)
-	assert.EqualValues(t, 9000, got[0].To)
-	assert.EqualValues(t, 9900, got[2].To)
 }
 
 func TestUnits(t *testing.T) {

@@ -21,7 +21,7 @@ func TestUnfinishedRunsAreShown(t *testing.T) {
 		runs, series = append(runs, *r), append(series, s)
 	}
 	var page strings.Builder
-	require.NoError(t, Write(&page, runs, series, ""))
+	require.NoError(t, Write(&page, []Section{{runs, series}}, ""))
 	section := sectionOf.FindString(page.String())
 	assert.Contains(t, section, ">≥ 400 ms [2 of 2 unfinished]<")
 	assert.Contains(t, section, "Raft has no leader that can commit for ≥ 400 ms")

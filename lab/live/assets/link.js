@@ -1,5 +1,6 @@
 // A run as the fragment of a URL: "seed=1&servers=5&protocols=zab,raft&do=write,run:5000,crash".
-// An action is NAME[:SERVER[:VALUE]][@PROTOCOL], or run:MICROSECONDS.
+// An action is NAME[:SERVER[:VALUE]][@PROTOCOL], or run:MICROSECONDS. In place of the servers, a link
+// can have the name of a scenario, or its text. A step of the tour is "tour=NUMBER".
 lab.link = {
   maxActions: 500, // as in simulation.go
   longestRun: 5e6,
@@ -38,11 +39,14 @@ lab.link = {
         if (match[3]) action.protocols = [Number(match[3])];
         return action;
       });
+    const seed = number(query.get("seed") ?? "1");
+    if (seed < 0) throw new Error("the seed cannot be negative");
     return {
-      seed: number(query.get("seed") ?? "1"),
+      seed,
       servers: number(query.get("servers") ?? "5"),
       protocols: (query.get("protocols") ?? "zab,raft").split(","),
       scenario: query.get("scenario") ?? "",
+      text: query.get("text") ?? "",
       cold: query.has("cold"),
       actions,
     };
@@ -53,10 +57,19 @@ lab.link = {
       const text = [a.do, ...this.fields(a.do).map((f) => a[f] ?? 0)].join(":").replace(/:0$/, "");
       return a.protocols ? `${text}@${a.protocols[0]}` : text;
     });
-    const ensemble = o.scenario
-      ? `scenario=${o.scenario}`
-      : `servers=${o.servers}${o.cold ? "&cold" : ""}`;
+    let ensemble = `servers=${o.servers}${o.cold ? "&cold" : ""}`;
+    if (o.scenario) ensemble = `scenario=${o.scenario}`;
+    if (o.text) ensemble = new URLSearchParams({text: o.text});
     return `seed=${o.seed}&${ensemble}&protocols=${o.protocols}&do=${actions}`;
+  },
+
+  // withProtocols returns the actions of a run for other protocols.
+  withProtocols(o, protocols) {
+    return o.actions.flatMap((a) => {
+      if (!a.protocols) return a;
+      const index = protocols.indexOf(o.protocols[a.protocols[0]]);
+      return index < 0 ? [] : {...a, protocols: [index]};
+    });
   },
 
   // append returns the actions with one more. Successive times are added up.

@@ -3,13 +3,19 @@
 {
   const find = (id) => document.getElementById(id);
   const control = (name) => document.querySelector(`[data-do="${name}"]`);
+  const advancingControls =
+    "#acts [data-act], [data-for], [data-do=event], [data-do=end], [data-do=play]";
   const initialActions = [{do: "write"}, {do: "run", for: 7000}];
-  let run = null; // {id, options, update, diagram, narration, servers}
+  let run = null; // {id, options, scenario, update, diagram, narration, servers}
   let undos = []; // the actions of earlier states
   let requests = Promise.resolve(),
     pending = 0;
   let timer = null; // set while time runs by itself
-  let tourStep = 0;
+  let tourStep = null; // the index of the step that is shown
+  let hasBadLink = false; // the address stays as it is, so that the user can correct it
+  let savedAt = 0; // when the address was last written
+  const editor = new lab.Editor(find("editor"));
+  const results = new lab.Results(find("results"), (from, to) => run.diagram.show(from, to));
 
   const setStatus = (text, alarm = false) => {
     find("status").textContent = text;
@@ -30,32 +36,54 @@
     return answer;
   };
 
+  const address = () =>
+    tourStep === null ? `#${lab.link.format(run.options)}` : `#tour=${tourStep + 1}`;
+
+  // saveAddress writes the run into the current entry of the browser's history.
+  const saveAddress = () => {
+    if (!run || hasBadLink) return;
+    history.replaceState(null, "", address());
+    savedAt = performance.now();
+  };
+
+  // visit runs a task that replaces the run. The browser's Back returns to the old one.
+  const visit = (task) =>
+    queue(async () => {
+      pause();
+      saveAddress();
+      await task();
+      if (address() !== location.hash) history.pushState(null, "", address());
+    });
+
   // queue runs tasks one after the other, in the order of the clicks.
   const queue = (task) => {
     pending++;
     requests = requests
-      .then(task)
+      .then(() => {
+        hasBadLink = false;
+        return task();
+      })
       .catch((e) => {
         pause();
         setStatus(e.message, true);
       })
       .finally(() => {
         pending--;
-        // Browsers limit how often the address may change.
-        if (run && !timer) history.replaceState(null, "", "#" + lab.link.format(run.options));
+        // A pending task may be about to open another address. Browsers limit how often it changes.
+        if (!pending && (!timer || performance.now() - savedAt > 250)) saveAddress();
       });
   };
 
   const pause = () => {
     clearTimeout(timer);
     timer = null;
-    control("play").ariaPressed = false;
+    control("play").textContent = "Play";
   };
 
   // advanceTime simulates the time that next returns, twenty times a second, until that is 0.
   const advanceTime = (next) => {
     pause();
-    control("play").ariaPressed = true;
+    control("play").textContent = "Pause";
     const current = (timer = setTimeout(
       () =>
         queue(async () => {
@@ -72,7 +100,18 @@
     ));
   };
 
-  // load replaces the run.
+  const hasScenario = (options) => Boolean(options.scenario || options.text);
+  const hasEnded = () => run.update.over || run.update.now >= run.scenario.duration;
+  const passesTime = (action) => ["run", "event", "end"].includes(action.do);
+
+  // room returns the rest of the window for the diagram's panels.
+  const room = () => {
+    const {canvas, chart} = run.diagram;
+    if (innerWidth <= 900) return innerHeight; // the controls scroll out of the way
+    return innerHeight - canvas.getBoundingClientRect().top - scrollY - chart.height - 6;
+  };
+
+  // load replaces the run. Without a focus, it shows the result of the last action.
   const load = async (options, focus) => {
     pause();
     const update = await post("/api/begin", options);
@@ -84,15 +123,17 @@
       protocol: r.protocol,
       servers: r.servers,
       duration: 0,
-      focus,
+      focus: focus || update.scenario.focus,
     }));
     const lane = Math.max(36, Math.min(100, 330 / empty.length / empty[0].servers));
-    const diagram = new lab.Diagram(element, empty, {lane});
+    const diagram = new lab.Diagram(element, empty, {lane, room});
+    diagram.chart = new lab.OutageChart([]); // the results have the outages
     run = {
       id: update.id,
       options,
+      scenario: update.scenario,
       diagram,
-      narration: new lab.Narration(find("narration"), options.scenario),
+      narration: new lab.Narration(find("narration"), hasScenario(options)),
       servers: diagram.traces.map(
         (t, i) => new lab.Servers(find("ensembles"), t, (a) => act({...a, protocols: [i]})),
       ),
@@ -103,15 +144,22 @@
     showOptions(options, empty[0].servers);
     setStatus("");
     applyUpdate(update);
+    const last = options.actions.findLast((a) => !passesTime(a));
+    if (last && !focus) focusOn(last, update.notes?.at(-1).at);
     diagram.home();
-    diagram.paint(); // gives the narration its height
+    diagram.paint();
     run.narration.scrollToEnd();
   };
 
   const showOptions = (o, servers) => {
-    for (const id of ["servers", "seed", "scenario"]) find(id).value = o[id];
+    for (const id of ["seed", "scenario"]) find(id).value = o[id];
+    find("servers").value = servers;
+    find("own").hidden = !o.text;
+    if (o.text) find("own").selected = true;
     find("cold").checked = o.cold;
-    for (const id of ["servers", "cold"]) find(id).disabled = o.scenario !== "";
+    for (const id of ["servers", "cold"]) find(id).disabled = hasScenario(o);
+    for (const id of ["title", "about"]) find(id).textContent = run.scenario[id];
+    document.body.classList.toggle("scenario-run", hasScenario(o));
     for (const box of find("protocols").querySelectorAll("input"))
       box.checked = o.protocols.includes(box.value);
     find("target").replaceChildren(new Option("the leader", 0), new Option("the old leader", -1));
@@ -145,7 +193,9 @@
     );
     // The view keeps its length, unless the new time would not fit or would be too small to see.
     const length = Math.max(4000, passed * 1.15, Math.min(v.to - v.from, passed * 15));
-    if (find("follow").checked && passed) run.diagram.show(now - length, now);
+    if (!find("follow").checked || !passed) return;
+    if (hasEnded()) run.diagram.home();
+    else run.diagram.show(now - length, now);
   };
 
   const applyUpdate = (update) => {
@@ -155,7 +205,7 @@
       const t = d.traces[i];
       for (const e of r.events || []) t.add(e);
       for (const c of r.commands || []) t.command(c);
-      Object.assign(t, {marks: r.marks, phases: r.phases || [], duration: update.now});
+      Object.assign(t, {marks: r.marks, outages: r.outages, duration: update.now});
       t.conflicts = lab.logs.conflicts(r);
       run.servers[i].update(r);
     });
@@ -164,13 +214,22 @@
     d.updateGotoMenu();
     d.clearCursor();
     d.viewChanged();
-    find("clock").textContent = lab.time(update.now, 2);
+    results.update(update, update.now >= run.scenario.duration && !update.over);
+    find("clock").textContent =
+      lab.time(update.now, 2) +
+      (hasScenario(run.options) ? ` of ${lab.time(run.scenario.duration, 2)}` : "");
+    for (const b of document.querySelectorAll(advancingControls)) b.disabled = hasEnded();
+    document.body.classList.toggle("ended", hasEnded());
+    if (hasEnded()) pause();
     const [problem] = update.runs.flatMap((r) => r.problems || []);
     if (update.notes) setStatus(update.notes.at(-1).text);
+    if (hasEnded()) setStatus(`The scenario has ended at ${lab.time(update.now, 2)}.`);
     if (problem) setStatus(`A guarantee was violated: ${problem}`, true);
     if (update.over) {
-      pause();
-      setStatus("This run has reached its maximum length. Start again.", true);
+      setStatus(
+        "This run is too large for the page, so it stops here. zebu lab run has no such limit.",
+        true,
+      );
     }
   };
 
@@ -190,6 +249,15 @@
         );
       })
     );
+  };
+
+  // focusOn makes the result of an action the subject of the close-ups, if it has one.
+  const focusOn = (action, since) => {
+    const {diagram} = run,
+      kinds = [action.do === "read" ? "read" : "byzantine", "leader", "cut", "sync", "write"],
+      focus = kinds.find((f) => lab.closeUps(diagram.traces, f, since));
+    if (focus) diagram.subject = {focus, since};
+    return focus;
   };
 
   // runUntilStable advances time in growing steps until the protocols have handled an action, for
@@ -216,14 +284,7 @@
           ],
         });
       }
-      const focus = [
-        action.do === "read" ? "read" : "byzantine",
-        "leader",
-        "cut",
-        "sync",
-        "write",
-      ].find((f) => lab.closeUps(diagram.traces, f, since));
-      if (focus) diagram.subject = {focus, since};
+      const focus = focusOn(action, since);
       if (find("follow").checked) {
         if (focus) diagram.home();
         else diagram.show(since - passed / 10, update.now);
@@ -238,8 +299,9 @@
 
   const act = (action) =>
     queue(async () => {
+      if (hasEnded()) return;
       const before = run.options.actions,
-        isTime = action.do === "run" || action.do === "event";
+        isTime = passesTime(action);
       if (isTime) pause();
       await send(action);
       pushUndo(before);
@@ -260,7 +322,7 @@
 
   const play = () =>
     queue(() => {
-      if (timer) {
+      if (timer || hasEnded()) {
         pause();
         return;
       }
@@ -268,38 +330,69 @@
       advanceTime(() => Number(find("pace").value));
     });
 
-  const start = async (options, focus) => {
-    await load(options, focus);
+  const start = async (options) => {
+    await load(options);
     undos = [];
+    showTour(null);
+    if (hasScenario(options)) showAllControls(true); // it needs those for the time
   };
 
-  const begin = () => {
+  // begin starts the run that the settings describe. With another seed or other protocols, it
+  // repeats the actions so far.
+  const begin = (changed) => {
     if (!find("servers").reportValidity() || !find("seed").reportValidity()) return;
-    const scenario = find("scenario").value,
-      cold = find("cold").checked;
+    const isOwn = find("own").selected,
+      scenario = isOwn ? "" : find("scenario").value,
+      protocols = [...find("protocols").querySelectorAll(":checked")].map((box) => box.value);
+    if (!protocols.length) {
+      setStatus("Choose at least one protocol.", true);
+      return;
+    }
     const options = {
       servers: Number(find("servers").value),
       seed: Number(find("seed").value),
-      cold,
+      cold: find("cold").checked,
       scenario,
-      protocols: [...find("protocols").querySelectorAll(":checked")].map((box) => box.value),
-      actions: scenario ? [{do: "run", for: 200000}] : cold ? [] : initialActions,
+      text: isOwn ? run.options.text : "",
+      protocols,
     };
-    showTour(null);
-    queue(() => start(options));
+    visit(() => {
+      options.actions = options.cold ? [] : initialActions;
+      if (hasScenario(options)) options.actions = [{do: "run", for: 50000}];
+      if (changed?.matches("#seed, #protocols input"))
+        options.actions = lab.link.withProtocols(run.options, protocols);
+      return start(options);
+    });
+  };
+
+  const applyText = () => {
+    if (!editor.field.reportValidity()) return;
+    const own = {scenario: "", text: editor.field.value, actions: [{do: "end"}]};
+    visit(() =>
+      start({...run.options, ...own}).then(
+        () => editor.dialog.close(),
+        (e) => editor.reject(e.message),
+      ),
+    );
   };
 
   const openLink = () => {
     const fragment = location.hash.slice(1),
+      query = new URLSearchParams(fragment),
       defaults = {...lab.link.parse(""), actions: initialActions};
+    pause();
     queue(async () => {
-      showTour(null);
+      editor.dialog.close();
       try {
-        await start(fragment ? lab.link.parse(fragment) : defaults);
-        if (run.options.scenario) showAllControls(true); // it needs those for the time
+        if (query.has("tour")) await showTourStep(Number(query.get("tour")) - 1);
+        else await start(fragment ? lab.link.parse(fragment) : defaults);
       } catch (e) {
+        hasBadLink = true;
         if (!run) await start(defaults);
         setStatus(`The link cannot be replayed: ${e.message}.`, true);
+        if (!query.get("text")) return;
+        editor.open(query.get("text"), run.options);
+        editor.reject(e.message);
       }
     });
   };
@@ -307,7 +400,7 @@
   const share = () =>
     queue(async () => {
       pause();
-      const url = new URL("#" + lab.link.format(run.options), location.href).href;
+      const url = new URL(address(), location.href).href;
       try {
         await navigator.clipboard.writeText(url);
         setStatus(
@@ -320,61 +413,63 @@
 
   // The tour hides the controls and locks the diagram, so that the picture always fits the text.
   // The logs stand beside the diagram, because the texts refer to them.
-  // showTour takes a step, or null to end the tour.
-  const showTour = (step, otherOutages = []) => {
-    const shown = Boolean(step);
-    if (run) {
-      const {diagram} = run;
-      Object.assign(diagram, {locked: shown, fault: step?.fault, otherOutages});
-      for (const panel of diagram.panels) panel.showsClients = !step?.hidesClients;
-      diagram.draw();
-    }
+  // showTour takes the index of a step, or null to end the tour.
+  const showTour = (index, outages = []) => {
+    const {diagram} = run,
+      shown = index !== null;
+    tourStep = index;
+    Object.assign(diagram, {locked: shown, chart: new lab.OutageChart(outages)});
+    if (shown) diagram.lane = 130;
+    for (const panel of diagram.panels) panel.showsClients = !lab.tour[index]?.hidesClients;
+    diagram.draw();
     find("tour").hidden = !shown;
     document.body.classList.toggle("touring", shown);
     if (shown) document.querySelector(".narration").append(find("logs"));
     else document.querySelector(".stage").after(find("logs"));
   };
 
-  // fitTour gives the diagram the rest of the window.
-  const fitTour = () => {
-    if (find("tour").hidden) return;
-    const top = run.diagram.canvas.getBoundingClientRect().top + scrollY;
-    run.diagram.fit(innerHeight - top - 14);
-  };
-
   const replay = async (link) => (await post("/api/begin", lab.link.parse(link))).runs;
   const replayFrame = async ({title, link}) => ({title, run: (await replay(link))[0]});
-  const replayOutages = async ({fault, link}) => ({
-    fault,
-    outages: (await replay(link)).map((r) => lab.outageOf(r, 0)),
-  });
+  const outagesAfter = (fault, runs) =>
+    lab.groupOutages(runs).map((g) => ({...g, title: `Time without a leader after ${fault}`}));
+  const replayOutages = async ({fault, link}) => outagesAfter(fault, await replay(link));
+
+  const leaveTour = () => {
+    showTour(null);
+    run.narration.scrollToEnd();
+    control("tour").focus();
+  };
 
   const showTourStep = async (i) => {
     const next = lab.tour[i];
-    if (!next) {
-      showTour(null);
-      run.narration.scrollToEnd();
-      control("tour").focus();
-      return;
-    }
+    if (!next) throw new Error(`the tour has the steps 1 to ${lab.tour.length}`);
     const frames = await Promise.all((next.frames || []).map(replayFrame)),
-      otherOutages = await Promise.all((next.otherFaults || []).map(replayOutages));
-    await start(lab.link.parse(next.link), next.focus);
-    tourStep = i;
+      outages = (await Promise.all((next.otherFaults || []).map(replayOutages))).flat();
+    await load(lab.link.parse(next.link), next.focus);
+    undos = [];
+    if (next.fault) outages.push(...outagesAfter(next.fault, run.update.runs));
     setStatus(""); // the step itself reports a violated guarantee
     lab.narrateCloseUps(find("moment"), run.diagram, next);
     lab.logs.showFrames(find("frames"), frames);
-    showTour(next, otherOutages);
+    showTour(i, outages);
+    find("steps").selectedIndex = i;
     find("tour-title").textContent = `${i + 1} of ${lab.tour.length}. ${next.title}`;
     find("tour-text").replaceChildren(
       ...next.text.map((textContent) => lab.element("p", {textContent})),
     );
     control("previous").disabled = i === 0;
     control("next").textContent = i + 1 < lab.tour.length ? "Next" : "Finish";
-    fitTour();
     scrollTo(0, 0);
-    control("next").focus();
+    run.diagram.paint();
+    if (document.activeElement !== find("steps")) control("next").focus();
   };
+
+  // turn goes forward or back in the tour. The second click of a double click can come too late.
+  const turn = (by) =>
+    visit(() => {
+      if (tourStep === null || tourStep + by < 0) return;
+      return tourStep + by < lab.tour.length ? showTourStep(tourStep + by) : leaveTour();
+    });
 
   // The first screen has only a few controls. They act on the leader, and time runs by itself.
   const showAllControls = (shown) => {
@@ -387,15 +482,20 @@
 
   const commands = {
     all: () => showAllControls(control("all").ariaPressed !== "true"),
-    begin,
+    begin: () => begin(),
     play,
     undo,
     share,
     event: () => act({do: "event"}),
-    tour: () => queue(() => showTourStep(0)),
-    leave: () => queue(() => showTourStep(-1)),
-    next: () => queue(() => showTourStep(tourStep + 1)),
-    previous: () => queue(() => showTourStep(tourStep - 1)),
+    end: () => act({do: "end"}),
+    edit: () => editor.open(run.scenario.text, run.options),
+    apply: applyText,
+    save: () => editor.save(),
+    close: () => editor.dialog.close(),
+    tour: () => visit(() => showTourStep(0)),
+    leave: () => visit(leaveTour),
+    next: () => turn(1),
+    previous: () => turn(-1),
   };
   const actOnTarget = ({act: name, how, factor}) => {
     act({do: name, server: Number(find("target").value), how, factor: factor && Number(factor)});
@@ -415,6 +515,7 @@
     if (
       !find("keys").checked ||
       !find("tour").hidden ||
+      editor.dialog.open ||
       ["INPUT", "SELECT"].includes(e.target.tagName) ||
       e.ctrlKey ||
       e.metaKey ||
@@ -433,14 +534,17 @@
     keys[e.key]();
     e.preventDefault();
   });
-  find("settings").addEventListener("change", begin);
-  addEventListener("resize", fitTour);
-  addEventListener("hashchange", openLink);
+  find("settings").addEventListener("change", (e) => begin(e.target));
+  find("steps").append(...lab.tour.map((step, i) => new Option(`${i + 1}. ${step.title}`)));
+  find("steps").onchange = ({target: {selectedIndex}}) => visit(() => showTourStep(selectedIndex));
+  addEventListener("resize", () => run?.diagram.draw());
+  addEventListener("popstate", openLink);
   queue(async () => {
     const scenarios = await (await fetch("/api/scenarios")).json();
-    find("scenario").append(...scenarios.map((s) => new Option(s.title, s.name)));
+    find("scenario").append(...scenarios.map((s) => new Option(`${s.name}: ${s.title}`, s.name)));
   });
   openLink();
+  window.lab = lab; // for tests, which Firefox runs in another scope
   lab.live = {
     get idle() {
       return !pending && !timer;

@@ -73,11 +73,10 @@ lab.Narration = class {
     for (const m of this.scenario ? t.marks : []) {
       if (this.isNew(t, `step ${m.at} ${m.text}`, m.at)) add(m.at, `${m.text}.`, "action");
     }
+    // The phases of an outage are known only at its end.
+    for (const o of t.outages.filter((o) => !o.unfinished && this.isNew(t, `outage ${o.to}`, o.to)))
+      for (const p of o.phases) add(o.to, p.text, "phase");
     for (const e of events.filter((e) => this.isRelevant(t, e))) {
-      // Phases are known only when the new leader serves.
-      for (const p of e.kind === "serve" ? t.phases : []) {
-        if (p.to <= e.at && this.isNew(t, `phase ${p.from}`, p.to)) add(e.at, p.text, "phase");
-      }
       let text = lab.describe(t, ["role", "cut"].includes(e.kind) ? {...e, note: ""} : e);
       if (e.kind === "send")
         text = `${lab.server(e.server)} sends ${e.name} to ${lab.server(e.peer)} with ${e.note}`;
@@ -99,17 +98,16 @@ lab.Narration = class {
   add(traces, update) {
     const lines = traces.flatMap((t, i) => this.linesOf(t, update.runs[i].events || []));
     for (const note of update.notes || []) lines.push({...note, style: "action"});
-    const box = this.list.parentElement,
-      atEnd = box.scrollHeight - box.scrollTop - box.clientHeight < 40;
     for (const line of lines.sort((a, b) => a.at - b.at).slice(-lab.Narration.maxLines)) {
       this.list.append(lab.Narration.item(line, 1));
     }
     while (this.list.children.length > lab.Narration.maxLines) this.list.firstChild.remove();
-    if (atEnd || update.notes) this.scrollToEnd();
+    if (update.notes) this.scrollToEnd();
   }
 
+  // The list scrolls from its end (live.css), so it stays there when it grows or is resized.
   scrollToEnd() {
-    this.list.parentElement.scrollTop = this.list.scrollHeight;
+    this.list.parentElement.scrollTop = 0;
   }
 };
 

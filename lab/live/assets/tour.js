@@ -108,9 +108,9 @@ lab.tour = [
     events: ["clientSend", "clientAck", "staleRead"],
     text: [
       `Follower S2 is partitioned while the majority commits write 2. A client then reads from S2
-      in each system's default read mode. ZooKeeper responds from local memory, without write 2: a
-      stale read (red triangle). This continues until S2 detects that its leader is unreachable.`,
-      `etcd first confirms the leader with a quorum, which costs a round trip per read. S2's
+      in each system's default read mode. ZooKeeper (the ZAB panel) responds from local memory,
+      without write 2: a stale read (red triangle). This continues until S2 detects the partition.`,
+      `etcd (the Raft panel) first confirms the leader with a quorum, a round trip per read. S2's
       request (MsgReadIndex) does not arrive, so S2 cannot respond. This is an implementation
       choice: etcd's serializable reads can be equally stale, and zebu's etcd API uses quorum reads
       over ZAB.`,
@@ -169,7 +169,7 @@ lab.tour = [
   },
   {
     title: "Why PBFT needs 3f+1 servers",
-    link: "servers=4&protocols=pbft&do=write,run:9000,equivocate,equivocate:2,write,run:12000",
+    link: "servers=4&protocols=pbft&do=write,run:9000,equivocate:2,equivocate,write,run:12000",
     focus: "byzantine",
     messages: ["PRE-PREPARE", "PREPARE", "COMMIT"],
     events: ["byzantine", "violation"],

@@ -2,22 +2,23 @@
 // states. The user can drag, zoom and filter it, and step through its events.
 
 const axisHeight = 26,
-  overviewRow = 18;
+  overviewRow = 18,
+  narrowestLane = 22;
 
 lab.Diagram = class {
-  // The diagram shows unpacked runs in element. options.lane is the distance between servers in
-  // pixels.
-  constructor(element, runs, options = {}) {
+  // The diagram shows unpacked runs in element. room returns the height for two panels, and lane is
+  // the greatest distance between servers, both in pixels.
+  constructor(element, runs, {room = () => innerHeight, lane = 46} = {}) {
     this.element = element;
+    this.room = room;
+    this.lane = lane;
     this.closeUps = null; // a view for each panel, in place of the shared one
     this.subject = {focus: runs[0].focus}; // what the close-ups show
-    this.fault = ""; // completes the title of the outage chart
-    this.otherOutages = []; // groups of bars from other runs, for comparison
+    this.chart = null; // a chart to show in place of that of all outages
     this.traces = runs.map((r) => new lab.Trace(r));
     this.panels = this.traces.map((t) => new lab.Painter(t));
     this.panels.forEach((p, i) => {
       p.hidden = Boolean(runs[i].hidden);
-      p.lane = options.lane || p.lane;
     });
     this.view = new lab.View(Math.max(1, ...this.traces.map((t) => t.duration)));
     this.filter = new lab.Filter(Math.max(...this.traces.map((t) => t.servers)));
@@ -181,7 +182,6 @@ lab.Diagram = class {
         const view = new lab.View(this.view.duration);
         view.show(part.from, part.to);
         view.caption = part.caption;
-        view.outage = part.outage;
         return view;
       });
     this.viewChanged();
@@ -194,10 +194,8 @@ lab.Diagram = class {
     return this.closeUps || [this.view];
   }
 
-  // Close-ups of a change of the leader have a chart above them. In other views it is empty.
   get outageChart() {
-    const outages = this.panels.flatMap((p, i) => (!p.hidden && this.viewOf(i).outage) || []);
-    return new lab.OutageChart([...this.otherOutages, {fault: this.fault, outages}]);
+    return this.chart || lab.chartOfAll(this.panels.filter((p) => !p.hidden).map((p) => p.trace));
   }
 
   // show shows the same time in all panels.
@@ -230,13 +228,14 @@ lab.Diagram = class {
     this.draw();
   }
 
-  // fit spaces the servers so that the panels together have a height, as far as they stay legible.
-  fit(height) {
-    for (const p of this.panels) {
-      const spare = (height - this.outageChart.height) / this.panels.length - axisHeight - p.height;
-      p.lane = Math.max(40, Math.min(130, Math.floor(p.lane + spare / p.trace.servers)));
+  // fit spaces the servers so that two panels are visible together, as far as they stay legible.
+  fit() {
+    const shown = this.panels.filter((p) => !p.hidden),
+      height = this.room() / Math.min(2, shown.length) - axisHeight;
+    for (const p of shown) {
+      const lane = Math.floor(p.lane + (height - p.height) / p.trace.servers);
+      p.lane = Math.max(narrowestLane, Math.min(this.lane, lane));
     }
-    this.paint();
   }
 
   // close stops listening to the page, before the diagram is replaced.
@@ -258,6 +257,7 @@ lab.Diagram = class {
   paint(scale = window.devicePixelRatio || 1, width = Math.max(280, this.element.clientWidth)) {
     const theme = lab.theme(this.element);
     const chart = this.outageChart;
+    this.fit();
     let y = chart.height;
     for (const p of this.panels) {
       if (p.hidden) continue;

@@ -9,24 +9,24 @@
 
   const command = (t, c) => c && {from: c.sent, to: c.done + (t.typicalLatency || 500)};
 
+  // outagesSince returns the outages that end after a time, the longest first.
+  const outagesSince = (t, since) => longestFirst(t.outages.filter((o) => o.to > since));
+
   // phasesOf returns the time of some phases of a change of the leader. It adds the time of a
   // number of messages at the end.
   const phasesOf = (t, since, kinds, after) => {
-    const phases = kinds
-      .map((kind) => t.phases.find((p) => p.kind === kind && p.to > since))
-      .filter(Boolean);
-    if (!phases.length) return null;
-    const from = phases[0].from,
-      outage = lab.outageOf(t, since);
+    const [outage] = outagesSince(t, since),
+      phases = outage?.phases.filter((p) => kinds.includes(p.kind));
+    if (!phases?.length) return null;
+    const from = phases[0].from;
     return {
       from,
       to: phases.at(-1).to + after * (t.typicalLatency || 500),
-      caption: `close-up, ${lab.time(from - outage.phases[0].from)} after the fault`,
-      outage,
+      caption: `close-up, ${lab.time(from - outage.from)} into the outage`,
     };
   };
 
-  // Each finder returns {from, to, caption, outage} for its first match since a time, or nothing.
+  // Each finder returns {from, to, caption} for its match since a time, or nothing.
   const finders = {
     write(t, since) {
       const c = [...t.commands.values()].find((c) => c.op === "write" && c.ok && c.sent >= since);
@@ -46,20 +46,18 @@
       return {...command(t, stale), from: (missed || stale).sent, caption: "a read misses a write"};
     },
     leader(t, since) {
-      const outage = lab.outageOf(t, since);
-      if (!outage) return null;
-      const {phases} = outage,
-        began = phases[0].from,
-        to = phases.at(-1).to,
+      const outages = outagesSince(t, since);
+      if (!outages.length) return null;
+      const {phases, from, to, length} = outages[0],
+        rank = outages.length > 1 ? `, the longest of ${outages.length}` : "",
         unit = t.typicalLatency || 500;
       // Of a long wait, only the end is shown. A leader of Paxos or PBFT still has work to do.
       const wait = phases.findLast((p) => p.to - p.from > 60 * unit);
       const rest = {paxos: 5, pbft: 12}[t.protocol] || 2;
       return {
-        from: wait ? wait.to - (wait.kind === "detect" ? 3 : 6) * unit : began,
+        from: wait ? wait.to - (wait.kind === "detect" ? 3 : 6) * unit : from,
         to: to + rest * unit,
-        caption: `no leader for ${outage.open ? "≥ " : ""}${lab.time(to - began)}`,
-        outage,
+        caption: `no leader for ${length}${rank}`,
       };
     },
     election: (t, since) => phasesOf(t, since, ["elect"], 0),
@@ -101,7 +99,7 @@
       if (!found.length) continue;
       const longest = Math.max(...found.map((p) => p.to - p.from));
       return parts
-        .map((p) => p || {...found[0], caption: "", outage: null})
+        .map((p) => p || {...found[0], caption: ""})
         .map((p) => {
           const stretched = longest < 4 * (p.to - p.from);
           const length = stretched ? longest : p.to - p.from;

@@ -16,6 +16,24 @@ const loadDiagram = async (figure) => {
   lab.diagrams.set(name, new lab.Diagram(figure.querySelector(".diagram"), runs));
 };
 
+// keepPlace returns to the reader's place after a reload. The browser would restore it too early,
+// because each diagram moves the text below it when it is loaded.
+const keepPlace = async (figures) => {
+  const {id, top} = history.state || {id: decodeURIComponent(location.hash.slice(1)), top: 0},
+    place = document.getElementById(id);
+  if (place) {
+    for (const f of figures) await lab.open(f);
+    for (const d of lab.diagrams.values()) d.paint();
+    scrollBy(0, place.getBoundingClientRect().top - top);
+  }
+  addEventListener("scrollend", () => {
+    const sections = [...document.querySelectorAll("main > section")],
+      top = (e) => e.getBoundingClientRect().top,
+      current = sections.findLast((s) => top(s) < innerHeight / 2);
+    history.replaceState(current ? {id: current.id, top: top(current)} : {}, "");
+  });
+};
+
 lab.ready = (async () => {
   const figures = [...document.querySelectorAll("figure[data-scenario]")];
   const near = new IntersectionObserver(
@@ -50,4 +68,6 @@ lab.ready = (async () => {
   addEventListener("afterprint", () => {
     for (const d of lab.diagrams.values()) d.draw();
   });
+  addEventListener("resize", () => lab.diagrams.forEach((d) => d.draw()));
+  await keepPlace(figures);
 })();

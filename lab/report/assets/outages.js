@@ -4,27 +4,57 @@
 
 /**
  * @typedef {{kind: string, name: string, from: number, to: number}} Phase
- * @typedef {{protocol: string, phases: Phase[], length: number, open: boolean}} Outage
+ * @typedef {{from: number, to: number, length: string, unfinished: boolean}} Span
+ * @typedef {Span & {cause: string, step: string, phases: Phase[]}} Outage see outages.go
+ * @typedef {Outage & {protocol: string}} Bar
+ * @typedef {{protocol: string, outages: Outage[]}} OutageRun
+ * @typedef {{title: string, outages: Bar[]}} OutageGroup
  * @typedef {ReturnType<typeof lab.theme>} Theme
  * @typedef {{ctx: CanvasRenderingContext2D, theme: Theme, width: number, scale: number}} Surface
  */
 
+/** @param {Outage[]} outages */
+const longestFirst = (outages) => outages.toSorted((a, b) => b.to - b.from - (a.to - a.from));
+
 /**
- * outageOf returns the first time without a leader that ends after since, or null.
- * @param {{protocol: string, phases: Phase[]}} trace
- * @param {number} since
- * @returns {Outage | null}
+ * mergeWords joins texts that differ in single words, as in "after crash S5/S3".
+ * @param {string[]} texts
  */
-lab.outageOf = (trace, since) => {
-  /** @type {Phase[]} */
-  const phases = [];
-  for (const p of trace.phases) {
-    if (phases.length ? p.from === phases.at(-1)?.to : p.to > since) phases.push(p);
-  }
-  const last = phases.at(-1);
-  if (!last) return null;
-  const open = last.kind === "unfinished";
-  return {protocol: trace.protocol, phases, length: last.to - phases[0].from, open};
+const mergeWords = (texts) => {
+  const all = [...new Set(texts)].map((text) => text.split(" "));
+  if (all.some((words) => words.length !== all[0].length)) return [...new Set(texts)].join(" / ");
+  return all[0].map((_, i) => [...new Set(all.map((words) => words[i]))].join("/")).join(" ");
+};
+
+/**
+ * groupOutages returns the outages of all runs by the step that caused them, in order of time.
+ * @param {OutageRun[]} runs
+ * @returns {OutageGroup[]}
+ */
+lab.groupOutages = (runs) => {
+  const all = runs.flatMap(({protocol, outages}) => outages.map((o) => ({...o, protocol})));
+  const steps = new Set(all.toSorted((a, b) => a.from - b.from).map((o) => o.step));
+  return [...steps].map((step) => {
+    const outages = all.filter((o) => o.step === step);
+    return {title: `No leader ${mergeWords(outages.map((o) => o.cause))}`, outages};
+  });
+};
+
+/**
+ * chartOfAll returns the chart of a report. If it would be too high, it says what it leaves out.
+ * @param {OutageRun[]} runs
+ */
+lab.chartOfAll = (runs) => {
+  const most = 8,
+    omitted = runs.reduce((sum, r) => sum + Math.max(0, r.outages.length - most), 0);
+  const groups = lab.groupOutages(
+    runs.map(({protocol, outages}) => {
+      const kept = longestFirst(outages).slice(0, most);
+      return {protocol, outages: outages.filter((o) => kept.includes(o))};
+    }),
+  );
+  if (omitted) groups.push({title: `Shorter outages, listed below: ${omitted}`, outages: []});
+  return new lab.OutageChart(groups);
 };
 
 lab.OutageChart = class {
@@ -32,9 +62,9 @@ lab.OutageChart = class {
   static left = 130; // room for a protocol's name
   static right = 76; // room for the length of the longest bar
 
-  /** @param {{fault?: string, outages: Outage[]}[]} groups */
+  /** @param {OutageGroup[]} groups */
   constructor(groups) {
-    this.groups = groups.filter((g) => g.outages.length);
+    this.groups = groups;
   }
 
   get height() {
@@ -50,14 +80,13 @@ lab.OutageChart = class {
   paint(ctx, theme, width) {
     if (!this.height) return;
     const {row, left, right} = lab.OutageChart;
-    const longest = Math.max(...this.groups.flatMap((g) => g.outages.map((o) => o.length)));
+    const longest = Math.max(...this.groups.flatMap((g) => g.outages.map((o) => o.to - o.from)));
     const surface = {ctx, theme, width, scale: (width - left - right) / longest};
     ctx.textAlign = "left";
     ctx.textBaseline = "middle";
     let y = row / 2;
     for (const group of this.groups) {
-      const title = "Time without a leader" + (group.fault ? ` after ${group.fault}` : "");
-      this.write(surface, title, 8, y, "bold 14px", theme.text);
+      this.write(surface, group.title, 8, y, "bold 14px", theme.text);
       group.outages.forEach((outage, i) => this.drawBar(surface, outage, y + (i + 1) * row));
       y += (1 + group.outages.length) * row;
     }
@@ -67,16 +96,16 @@ lab.OutageChart = class {
 
   /**
    * @param {Surface} surface
-   * @param {Outage} outage
+   * @param {Bar} outage
    * @param {number} y
    */
-  drawBar(surface, {protocol, phases, length, open}, y) {
+  drawBar(surface, {protocol, phases, from, to, length, unfinished}, y) {
     const {ctx, theme, width, scale} = surface,
       {left, right} = lab.OutageChart,
-      end = open ? width - right : left + Math.max(2, length * scale);
+      end = unfinished ? width - right : left + Math.max(2, (to - from) * scale);
     ctx.fillStyle = theme.alarm;
     ctx.fillRect(left, y - 8, end - left, 16);
-    this.write(surface, (open ? "≥ " : "") + lab.time(length), end + 6, y, "bold 13px", theme.text);
+    this.write(surface, length, end + 6, y, "bold 13px", theme.text);
     this.write(surface, lab.protocol(protocol).name, 8, y, "12px", theme.text);
 
     // The phases stand in the bar or behind it, if there is room.

@@ -51,7 +51,7 @@ lab.Painter = class {
     this.drawLanes();
     this.drawSteps();
     ctx.beginPath();
-    ctx.rect(gutter, this.top, this.right - gutter, this.height);
+    ctx.rect(gutter, this.top, this.right - gutter, this.height + 5); // for the last lane's labels
     ctx.clip();
     this.drawPhases();
     this.drawGaps();

@@ -13,7 +13,7 @@ lab.Trace = class {
     this.marks = run.marks || [];
     this.focus = run.focus || "";
     this.colours = new Map(); // by epoch: 1 for that of the first leader, 2 for the next
-    this.phases = run.phases || [];
+    this.outages = run.outages || [];
     this.gaps = run.gaps || []; // times whose messages and commits are omitted
     this.commands = new Map(); // by id
     this.events = [];
@@ -32,6 +32,10 @@ lab.Trace = class {
     }
     for (const c of run.commands || []) this.command(c);
     for (const e of run.events || []) this.add(e);
+  }
+
+  get phases() {
+    return this.outages.flatMap((o) => o.phases);
   }
 
   // colour returns the number of an epoch's colour. An epoch without a leader is grey.

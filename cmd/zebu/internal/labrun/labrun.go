@@ -94,6 +94,9 @@ type Result struct {
 
 // Run runs the scenarios and writes the results.
 func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
+	if err := o.checkDirectories(); err != nil {
+		return err
+	}
 	result := Result{Cost: lab.CostModel()}
 	violations, byzantineViolations := 0, false
 	warnings := o.warn(errs, scenarios)
@@ -159,6 +162,16 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 	return nil
 }
 
+// checkDirectories fails if an output file has no directory, so that no runs are wasted.
+func (o *Options) checkDirectories() error {
+	for _, path := range []string{o.Report, o.JSON} {
+		if _, err := os.Stat(filepath.Dir(path)); err != nil {
+			return fmt.Errorf("write %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
 // reportEvents limits the events of one run that are recorded for a report.
 const reportEvents = 200_000
 
@@ -209,8 +222,13 @@ func (o *Options) write(out io.Writer, result *Result) error {
 	if err != nil || o.Report == "" {
 		return err
 	}
+	var sections []report.Section
+	for at, n := 0, len(o.Protocols); at < len(result.Runs); at += n {
+		sections = append(sections,
+			report.Section{Runs: result.Runs[at : at+n], Series: result.Series[at : at+n]})
+	}
 	return writeFile(o.Report, func(w io.Writer) error {
-		return report.Write(w, result.Runs, result.Series, result.Cost)
+		return report.Write(w, sections, result.Cost)
 	})
 }
 

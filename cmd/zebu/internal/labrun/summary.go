@@ -11,30 +11,10 @@ import (
 	"zebu/lab/report"
 )
 
-// summaryLines are the measures of the summary. Scripts search the output for the titles of the
-// table's rows, so these titles differ from them.
-var summaryLines = []struct {
-	name, title string
-	needs       string // a measure without which the line says nothing
-}{
-	{"unavailable", "Write outage", "timeToLeader"},
-	{"leaders", "Leader changes", "timeToLeader"},
-	{"ackLatency.p50", "Typical write", "acked"},
-	{"readLatency.p50", "Typical read", "reads"},
-	{"staleReads", "Reads that missed a write", "reads"},
-}
-
 // printSummary prints the medians of a few measures, lowest first, and what limits their meaning.
 func printSummary(out io.Writer, series []lab.Series) {
-	hasOutage := func(s lab.Series) bool { return statOf(s, "timeToLeader").Max > 0 }
-	for _, line := range summaryLines {
-		if strings.HasSuffix(line.name, ".p50") && slices.ContainsFunc(series, hasOutage) {
-			line.title += ", including the outage"
-		}
-		occurred := func(s lab.Series) bool { return statOf(s, line.needs).Max > 0 }
-		if text := ranking(series, line.name); text != "" && slices.ContainsFunc(series, occurred) {
-			fmt.Fprintf(out, "%s: %s\n", line.title, text)
-		}
+	for _, h := range report.Headlines(series) {
+		fmt.Fprintf(out, "%s: %s\n", h.Title, ranking(series, h.Name))
 	}
 	if note := report.UndetectedNote(series); note != "" {
 		fmt.Fprintf(out, "%s.\n", note)
