@@ -101,14 +101,15 @@ func laptop(t *testing.T, b *browser.Browser) {
 		.groups.map((g) => g.outages[0]?.to ?? g.title).join()`, "3,Shorter outages, listed below: 3")
 
 	require.NoError(t, p.Eval(`lab.ready`, nil))
-	require.NoError(t, p.Click(`nav [href="#byzantine-too-many"]`))
+	const diagram = `document.querySelector("#byzantine-too-many .space-time")`
+	require.NoError(t, p.Eval(diagram+`.scrollIntoView()`, nil))
 	require.NoError(t, p.Await(`history.state?.id === "byzantine-too-many"`, 120))
 	require.NoError(t, p.Eval(`window.isOld = true; location.reload()`, nil))
 	wait.Until(t, "the page has reloaded", func() bool {
 		var loaded bool
-		return p.Eval(`!window.isOld && lab.ready.then(() => true)`, &loaded) == nil && loaded
+		return p.Eval(`!window.isOld && lab.ready.then(() => lab.diagrams.size === 3)`, &loaded) == nil && loaded
 	})
-	check(t, p, `Math.abs(document.getElementById("byzantine-too-many").getBoundingClientRect().top) < 20`, true)
+	check(t, p, `Math.abs(`+diagram+`.getBoundingClientRect().top) < 20`, true)
 }
 
 // roundTrip checks that the page has unpacked the events that were packed.

@@ -113,7 +113,7 @@ func phasesOf(r lab.Run, o lab.Outage) (phases []Phase) {
 	if o.AfterQuorum {
 		name, text = waiting, w.wait
 	}
-	if t.electing < 0 { // as after a reconfiguration, or the restart of a PBFT primary
+	if t.electing < 0 { // as when a PBFT primary restarts before it is missed
 		add(elect, "takeover", "Until "+leader+" takes the lead:", t.elected)
 	}
 	add(detect, name, text, t.electing)

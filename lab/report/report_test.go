@@ -131,7 +131,7 @@ func TestPhasesOfScenarios(t *testing.T) {
 	for _, c := range []struct{ scenario, protocol, cause, phases string }{
 		{"one-by-one", lab.Raft, "after startup, once a quorum runs", "waiting, election, first entry of the term"},
 		{"cold-start", lab.ZAB, "after power S1 S2 S3 S4 S5 at 593 ms, once a quorum runs", "election, discovery, synchronisation"},
-		{"membership", lab.ZAB, "after remove S5 at 3 s", "takeover"},
+		{"leader-restart", lab.PBFT, "after restart S3 at 500 ms", "takeover, waiting for a quorum"},
 		{"leader-pause", lab.Raft, "after pause S3 at 500 ms", "waiting for the same leader"},
 	} {
 		r, err := lab.Execute(lab.Lookup(c.scenario), c.protocol, 1, true)
