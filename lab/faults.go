@@ -255,6 +255,13 @@ func isFactor(s string) bool {
 func newArgs(w *world, words []string) *args {
 	a := &args{factor: 1, words: words}
 	side := &a.left
+	add := func(ids ...int) {
+		for _, id := range ids {
+			if !slices.Contains(*side, id) {
+				*side = append(*side, id)
+			}
+		}
+	}
 	for i := 0; i < len(words); i++ {
 		word := words[i]
 		switch {
@@ -265,16 +272,16 @@ func newArgs(w *world, words []string) *args {
 			i++
 			n, _ := strconv.Atoi(words[i])
 			if word == "server" {
-				*side = append(*side, n)
+				add(n)
 			} else if fs := w.followers(); n <= len(fs) {
-				*side = append(*side, fs[n-1])
+				add(fs[n-1])
 			}
 		case word == "off" || word == "on" || word == "times" || word == "for":
 			i++
 		case strings.HasPrefix(word, "x") && isFactor(word[1:]):
 			a.factor, _ = strconv.ParseFloat(word[1:], 64)
 		default:
-			*side = append(*side, w.resolveServers(word, a.left)...)
+			add(w.resolveServers(word, a.left)...)
 		}
 	}
 	return a

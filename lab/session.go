@@ -19,6 +19,7 @@ const (
 	maxSessionCommands = 20_000
 	maxSessionActions  = 3_000_000
 	maxSessionServers  = 9
+	maxSessionClients  = 1000
 	maxSessionSize     = 1024 // of a command
 )
 
@@ -54,6 +55,14 @@ func NewSession(sc *Scenario, protocolName string, seed uint64) (*Session, error
 	case sc.Size > maxSessionSize:
 		return nil, sc.errorAt(fmt.Sprintf("the page runs a size of at most %d bytes",
 			maxSessionSize), "size")
+	}
+	clients := 0
+	for i, g := range sc.Groups {
+		clients += g.Count
+		if clients > maxSessionClients {
+			return nil, sc.errorAt(fmt.Sprintf("the page runs at most %d clients",
+				maxSessionClients), fmt.Sprint("group ", i))
+		}
 	}
 	own := *sc
 	own.interactive, own.SkipFrom, own.SkipUntil = true, 0, 0

@@ -168,8 +168,9 @@ func TestSessionUsesTheScenariosNumbers(t *testing.T) {
 
 func TestSessionLimits(t *testing.T) {
 	for text, want := range map[string]string{
-		"servers 7\n\nspares 3": "line 3: the page runs at most 9 servers",
-		"\nsize 2000":           "line 2: the page runs a size of at most 1024",
+		"servers 7\n\nspares 3":                 "line 3: the page runs at most 9 servers",
+		"writers 600 closed\nreaders 401 local": "line 2: the page runs at most 1000 clients",
+		"\nsize 2000":                           "line 2: the page runs a size of at most 1024",
 	} {
 		_, err := NewSession(parsed(t, text), ZAB, 1)
 		assert.ErrorContains(t, err, want)
@@ -184,4 +185,12 @@ func TestSessionLimits(t *testing.T) {
 	s = newTestSession(t, ZAB, 3, false)
 	s.w.actions = maxSessionActions
 	assert.ErrorIs(t, s.RunUntil(Second), ErrSessionOver)
+}
+
+// A session checks its limits only between steps, so a step must do little.
+func TestStepActsOnceOnEachServer(t *testing.T) {
+	events := func(step string) []Event {
+		return recorded(t, parsed(t, "duration 2ms\nat 1ms link "+step), ZAB).Events
+	}
+	assert.Equal(t, events("leader others - all x2"), events("leader all all - all follower 1 x2"))
 }

@@ -34,7 +34,7 @@ var scripts = []string{
 var icon []byte
 
 const (
-	maxSimulations = 8       // a simulation of the largest length needs about 100 MB
+	maxSimulations = 8       // each protocol of one can need about 100 MB
 	maxBody        = 1 << 20 // largest request in bytes
 )
 
