@@ -82,6 +82,10 @@ func showsEveryOutage(p page) {
 }
 
 func saysOnlyWhatHappened(p page) {
+	p.follow("#do=write,run:7000")
+	assert.Empty(p.t, p.text(figures))
+	p.follow("#do=write,run:7000,crash,run:2000000")
+	assert.NotContains(p.t, p.text(figures), "Write outage", "no client wrote during it")
 	p.follow("#scenario=lag-long&do=end")
 	assert.NotContains(p.t, p.text(narration), "reconfiguration")
 	p.expect(`lab.live.diagram.subject.focus`, "sync")

@@ -254,6 +254,9 @@ func (sim *simulation) update(since []int) (update, error) {
 		u.Runs, series = append(u.Runs, p), append(series, lab.Aggregate([]lab.Run{*r}))
 	}
 	u.Summary, u.Metrics = report.Figures(series)
+	if sim.scenario.Text == "" {
+		u.Summary = nil // without a scenario's clients, an outage delays no write
+	}
 	if u.Now == sim.scenario.Duration {
 		u.Remarks = report.Notes(series)
 	}

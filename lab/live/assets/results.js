@@ -35,7 +35,8 @@ lab.Results = class {
       ),
     );
     const head = () => this.row(ended ? "Results" : "Results so far", names.map((n) => [n]), "th");
-    this.fill("#figures", [head(), ...rows(summary || []), ...outages]);
+    const figures = [...rows(summary || []), ...outages];
+    this.fill("#figures", figures.length ? [head(), ...figures] : []);
     this.fill("#metrics", [head(), ...rows(metrics || [])]);
     this.fill(
       "#remarks",
