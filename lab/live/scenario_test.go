@@ -204,6 +204,10 @@ func fitsLowWindow(p page) {
 	p.text(`document.getElementById("settings").open = true, scrollTo(0, 0)`)
 	p.expect(panelsInView, "true")
 	p.screenshot("low")
+	for _, name := range []string{"saturated", "byzantine-two-of-seven"} {
+		p.follow("#scenario=" + name + "&do=run:20000")
+		assert.Equal(p.t, "true", p.text(panelsInView), name)
+	}
 }
 
 func narrationFollows(p page) {

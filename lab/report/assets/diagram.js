@@ -3,7 +3,7 @@
 
 const axisHeight = 26,
   overviewRow = 18,
-  narrowestLane = 22;
+  narrowestLane = 18;
 
 lab.Diagram = class {
   // The diagram shows unpacked runs in element. room returns the height for two panels, and lane is
@@ -233,6 +233,7 @@ lab.Diagram = class {
     const shown = this.panels.filter((p) => !p.hidden),
       height = this.room() / Math.min(2, shown.length) - axisHeight;
     for (const p of shown) {
+      p.clientsRoom = height / 6;
       const lane = Math.floor(p.lane + (height - p.height) / p.trace.servers);
       p.lane = Math.max(narrowestLane, Math.min(this.lane, lane));
     }

@@ -14,6 +14,7 @@ lab.Painter = class {
     this.trace = trace;
     this.top = 0;
     this.lane = 46;
+    this.clientsRoom = maxClientsHeight;
     this.showsClients = true;
     this.patterns = new lab.Patterns();
     // The targets for the mouse: {x, y, r, event}, {x0, y0, x1, y1, event} or {box, text}.
@@ -22,7 +23,8 @@ lab.Painter = class {
 
   // The rows get thinner if there are many clients.
   get clientRow() {
-    return Math.min(9, maxClientsHeight / Math.max(1, this.trace.clients));
+    const room = Math.max(18, Math.min(maxClientsHeight, this.clientsRoom));
+    return Math.min(9, room / Math.max(1, this.trace.clients));
   }
   get clientsHeight() {
     return this.showsClients && this.trace.clients ? this.trace.clients * this.clientRow + 14 : 0;
@@ -697,7 +699,8 @@ lab.Painter = class {
       if (t.byzantineSince.get(s) <= (this.cursor ? this.cursor.at : this.view.to)) {
         c.font = `bold 10px ${theme.font}`;
         c.fillStyle = theme.alarm;
-        c.fillText("Byzantine", 8, this.y(s) + 13);
+        if (this.lane < 24) c.fillText("Byz.", 36, this.y(s));
+        else c.fillText("Byzantine", 8, this.y(s) + 13);
       }
     }
     c.globalAlpha = 1;
