@@ -127,6 +127,11 @@ func editsScenario(p page) {
 	p.expect(figures, "after isolate S1 S2 at 1 s", "after crash S", "at 5 s")
 	p.screenshot("own")
 	before := p.text(figures)
+	p.navigate("history.back()")
+	p.click(`.with-scenario [data-do="edit"]`)
+	assert.Equal(p.t, lab.Lookup("steady").Text, p.text(editorText))
+	p.navigate("history.forward()")
+	p.text("0")
 	p.reload()
 	assert.Equal(p.t, before, p.text(figures))
 	p.expect(`document.querySelector(".side").innerText`, "<b>Two</b>", "A & B, 100%")
@@ -140,11 +145,13 @@ func editsScenario(p page) {
 	assert.Equal(p.t, twoOutages, saved)
 	p.expect(`savedAs`, "mine.txt")
 
-	link := "#text=" + url.QueryEscape(bad)
+	link := "#seed=7&protocols=paxos&text=" + url.QueryEscape(bad)
 	p.follow(link)
 	p.expect(editorOpen, "true")
 	assert.Equal(p.t, bad, p.text(editorText))
 	assert.Equal(p.t, link, p.text("location.hash"))
+	p.typeScenario("duration 1ms")
+	p.expect("location.hash", "#seed=7&text=duration+1ms&protocols=paxos")
 }
 
 func addressHoldsTourStep(p page) {

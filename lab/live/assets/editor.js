@@ -11,6 +11,7 @@ lab.Editor = class {
     this.error = /** @type {HTMLElement} */ (dialog.querySelector("[role=alert]"));
     this.command = /** @type {HTMLElement} */ (dialog.querySelector("#command"));
     this.original = "";
+    this.options = {}; // of the run that the text is for
   }
 
   /**
@@ -18,13 +19,20 @@ lab.Editor = class {
    * @param {string} text
    * @param {{protocols: string[], seed: number}} options
    */
-  open(text, {protocols, seed}) {
+  open(text, options) {
+    const {protocols, seed} = (this.options = options);
     text ||= lab.Editor.starter;
     if (text !== this.original) this.field.value = this.original = text;
     this.error.textContent = "";
     this.command.textContent =
       `zebu lab run ./mine.txt --protocols ${protocols} --seed ${seed} --seeds 1`;
     this.dialog.showModal();
+  }
+
+  // accept closes the dialog when its text runs.
+  accept() {
+    this.original = this.field.value;
+    this.dialog.close();
   }
 
   /**

@@ -369,8 +369,8 @@
     if (!editor.field.reportValidity()) return;
     const own = {scenario: "", text: editor.field.value, actions: [{do: "end"}]};
     visit(() =>
-      start({...run.options, ...own}).then(
-        () => editor.dialog.close(),
+      start({...editor.options, ...own}).then(
+        () => editor.accept(),
         (e) => editor.reject(e.message),
       ),
     );
@@ -382,16 +382,18 @@
       defaults = {...lab.link.parse(""), actions: initialActions};
     pause();
     queue(async () => {
+      let options = defaults;
       editor.dialog.close();
       try {
+        if (fragment) options = lab.link.parse(fragment);
         if (query.has("tour")) await showTourStep(Number(query.get("tour")) - 1);
-        else await start(fragment ? lab.link.parse(fragment) : defaults);
+        else await start(options);
       } catch (e) {
         hasBadLink = true;
         if (!run) await start(defaults);
         setStatus(`The link cannot be replayed: ${e.message}.`, true);
         if (!query.get("text")) return;
-        editor.open(query.get("text"), run.options);
+        editor.open(query.get("text"), options);
         editor.reject(e.message);
       }
     });
