@@ -415,7 +415,7 @@ func parseFlap(words []string) (off, on Micros, times int, err error) {
 		case "on":
 			on, err = parseTime(words[i+1])
 		case "times":
-			times, err = strconv.Atoi(words[i+1])
+			times, err = parseNumber(words[i+1])
 		}
 		if err != nil {
 			return 0, 0, 0, err

@@ -129,7 +129,7 @@ func Lookup(name string) *Scenario {
 func ParseScenario(name, text string) (*Scenario, error) {
 	sc := newScenario(name, text)
 	sc.isBlank, sc.lines = true, map[string]int{}
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		err := sc.parseLine(strings.TrimSpace(line))
 		key := sc.lineKey(strings.Fields(line))
 		sc.lines[key] = i + 1
@@ -259,7 +259,7 @@ func (sc *Scenario) parseLine(line string) (err error) {
 	case "cold":
 		sc.Cold = true
 	case "servers":
-		sc.Servers, err = strconv.Atoi(rest)
+		sc.Servers, err = parseNumber(rest)
 	case "leader":
 		sc.leader, err = strconv.Atoi(strings.TrimPrefix(rest, "server "))
 		if err != nil || sc.leader < 1 {
@@ -268,13 +268,13 @@ func (sc *Scenario) parseLine(line string) (err error) {
 	case "tune":
 		err = sc.parseTune(words[1:])
 	case "spares":
-		sc.Spares, err = strconv.Atoi(rest)
+		sc.Spares, err = parseNumber(rest)
 	case "retain":
-		sc.Retain, err = strconv.Atoi(rest)
+		sc.Retain, err = parseNumber(rest)
 	case "snapshot":
-		sc.Snapshot, err = strconv.Atoi(rest)
+		sc.Snapshot, err = parseNumber(rest)
 	case "size":
-		sc.Size, err = strconv.Atoi(rest)
+		sc.Size, err = parseNumber(rest)
 	case "duration":
 		sc.Duration, err = parseTime(rest)
 	case "latency":
@@ -306,6 +306,14 @@ func (sc *Scenario) parseSkip(words []string) (err error) {
 	}
 	sc.SkipUntil, err = parseTime(words[1])
 	return err
+}
+
+func parseNumber(s string) (int, error) {
+	n, err := strconv.Atoi(s)
+	if err != nil {
+		return 0, fmt.Errorf("%q: expected a whole number", s)
+	}
+	return n, nil
 }
 
 func parseTime(s string) (Micros, error) {
@@ -360,7 +368,7 @@ func (sc *Scenario) parseGroup(words []string) (err error) {
 		case "until":
 			g.Until, err = parseTime(words[1])
 		case "home":
-			g.Home, err = strconv.Atoi(words[1])
+			g.Home, err = parseNumber(words[1])
 		default:
 			err = fmt.Errorf("unknown option %q for clients", words[0])
 		}

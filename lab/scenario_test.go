@@ -31,9 +31,13 @@ func TestAllScenariosParse(t *testing.T) {
 	assert.Len(t, Scenarios(), len(paths))
 }
 
+func TestScenarioWithByteOrderMark(t *testing.T) {
+	assert.Equal(t, 3, parsed(t, "\ufeffservers 3\r\nat 1s crash leader\r\n").Servers)
+}
+
 func TestScenarioErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"servers many":                     "line 1",
+		"servers many":                     `"many": expected a whole number`,
 		"servers 0":                        "1 to 15 servers",
 		"spares -1":                        "0 to 5 spares",
 		"readers 1 local home -1":          "existing servers",
