@@ -19,7 +19,7 @@ import (
 var screenshots = flag.String("screenshots", "", "save screenshots in this directory")
 
 var crashChart = []string{
-	"is killed", "7.73 ms", "ZAB", "1.26 s", "Raft", "failure detection 1.26 s",
+	"is killed", "7.7 ms", "ZAB", "1.26 s", "Raft", "failure detection 1.26 s",
 }
 
 // tourSteps has what each step of the tour must show.

@@ -64,11 +64,29 @@ func formatDuration(v float64) string {
 	}
 }
 
+// FormatMeasure formats a measure as the command prints it. Pages use it for times, so that all
+// round them alike.
+func FormatMeasure(unit string, v float64) string {
+	switch {
+	case unit == "us" && v >= 1e6:
+		return fmt.Sprintf("%.2f s", v/1e6)
+	case unit == "us" && v >= 100e3:
+		return fmt.Sprintf("%.0f ms", v/1e3)
+	case unit == "us":
+		return fmt.Sprintf("%.1f ms", v/1e3)
+	case unit == "1/s":
+		return fmt.Sprintf("%.0f/s", v)
+	case v == float64(int64(v)):
+		return fmt.Sprintf("%.0f", v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}
+
 // formatValue formats a value with its unit. The units are those of [lab.Stat].
 func formatValue(v float64, unit string) string {
 	switch unit {
 	case "us":
-		return formatDuration(v)
+		return FormatMeasure(unit, v)
 	case "bytes":
 		switch {
 		case v >= 999_500:

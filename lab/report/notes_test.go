@@ -21,7 +21,7 @@ func TestPageNamesUntypicalRun(t *testing.T) {
 		require.NoError(t, Write(&b, []Section{{runs[:1], []lab.Series{lab.Aggregate(runs)}}}, ""))
 		return b.String()
 	}
-	assert.True(t, strings.Contains(page(9, 4, 4), "is 9 s, but the median is 4 s"))
+	assert.True(t, strings.Contains(page(9, 4, 4), "is 9.00 s, but the median is 4.00 s"))
 	assert.True(t, strings.Contains(page(1, 4, 4), "an untypical run"))
 	assert.False(t, strings.Contains(page(5, 4, 4), "an untypical run"))
 }

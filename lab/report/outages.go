@@ -30,7 +30,7 @@ func Outages(r lab.Run) []Outage {
 		step, cause := causeOf(o)
 		all = append(all, Outage{
 			Window:     Window{o.From, o.To},
-			Length:     atLeast[o.Unfinished] + formatDuration(float64(o.To-o.From)),
+			Length:     atLeast[o.Unfinished] + FormatMeasure("us", float64(o.To-o.From)),
 			Unfinished: o.Unfinished,
 			Cause:      cause,
 			Step:       step,

@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -68,23 +67,6 @@ func submatch(t *testing.T, text, format string, args ...any) string {
 	return m[1]
 }
 
-// assertSameFigure compares two figures that may be rounded differently.
-func assertSameFigure(t *testing.T, printed, shown, title string) {
-	t.Helper()
-	parse := func(text string) time.Duration {
-		d, err := time.ParseDuration(strings.NewReplacer("≥", "", " ", "").Replace(text))
-		require.NoError(t, err)
-		return d
-	}
-	if !strings.HasSuffix(printed, "s") {
-		assert.Equal(t, printed, shown, title)
-		return
-	}
-	assert.Equal(t, strings.Contains(printed, "≥"), strings.Contains(shown, "≥"), title)
-	unit := max(55*time.Microsecond, parse(printed)/200)
-	assert.InDelta(t, parse(printed), parse(shown), float64(unit), title)
-}
-
 func TestCommandPageAndReportAgree(t *testing.T) {
 	names, seeds := []string{"split-votes", "far-follower", "leader-pause"}, []uint64{2}
 	if !level.Short() {
@@ -115,26 +97,24 @@ func checkAgreement(t *testing.T, name string, o *Options) {
 	for i, p := range o.Protocols {
 		for _, f := range s.Summary {
 			printed := submatch(t, out, `(?m)^%s:(?:.*,)? %s ([^,\n]+)`, f.Title, p)
-			assertSameFigure(t, printed, f.Values[i], f.Title)
+			assert.Equal(t, printed, f.Values[i], f.Title)
 		}
 		for _, f := range s.Metrics {
 			row := submatch(t, page, `<tr><th scope="row">%s</th>(.*)</tr>`, f.Title)
 			cell := submatch(t, strings.Split(row, `<td class="n"`)[1+2*i], `>([^<\[]*)`)
 			assert.Equal(t, f.Values[i], strings.TrimSpace(cell), f.Title)
 		}
-		longest := lab.Micros(-1)
+		longest, want := lab.Micros(-1), "-"
 		for _, outage := range s.Runs[i].Outages {
 			outages++
-			longest = max(longest, outage.To-outage.From)
+			if outage.To-outage.From > longest {
+				longest, want = outage.To-outage.From, strings.TrimPrefix(outage.Length, "≥ ")
+			}
 			sentence := fmt.Sprintf("<li>%s has no leader that can commit for %s %s.",
 				report.ProtocolName(p), outage.Length, outage.Cause)
 			assert.True(t, strings.Contains(page, sentence), sentence)
 			assert.Equal(t, outage.From, outage.Phases[0].From)
 			assert.Equal(t, outage.To, outage.Phases[len(outage.Phases)-1].To)
-		}
-		want := "-"
-		if longest >= 0 {
-			want = formatMeasure("us", float64(longest))
 		}
 		if longest >= 0 || strings.Contains(out, "time to a leader") {
 			row := submatch(t, out, `time to a leader +(.*)`)

@@ -191,7 +191,7 @@ func warnOfCut(errs io.Writer, run *lab.Run) string {
 	text := fmt.Sprintf("the diagram is cut: it has no messages or writes after %s, because the "+
 		"run has more than %d events. The table is complete. To see a later part, leave out "+
 		"the earlier one with a line \"skip FROM UNTIL\"",
-		formatMeasure("us", float64(run.CutFrom)), reportEvents)
+		report.FormatMeasure("us", float64(run.CutFrom)), reportEvents)
 	fmt.Fprintf(errs, "zebu: %s, %s: %s\n", run.Scenario, run.Protocol, text)
 	return text
 }

@@ -35,7 +35,7 @@ func ranking(series []lab.Series, name string) string {
 	for _, s := range measured {
 		st := statOf(s, name)
 		parts = append(parts,
-			s.Protocol+" "+atLeast[st.MedianAtLeast]+formatMeasure(st.Unit, st.Median))
+			s.Protocol+" "+atLeast[st.MedianAtLeast]+report.FormatMeasure(st.Unit, st.Median))
 	}
 	return strings.Join(parts, ", ")
 }

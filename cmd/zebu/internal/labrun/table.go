@@ -54,9 +54,9 @@ func measureRows(series []lab.Series) (rows [][]any) {
 				cells[st.Name][0] = "  " + st.Title
 			}
 			nonZero[st.Name] = nonZero[st.Name] || st.Max > 0
-			text := atLeast[st.MedianAtLeast] + formatMeasure(st.Unit, st.Median)
+			text := atLeast[st.MedianAtLeast] + report.FormatMeasure(st.Unit, st.Median)
 			if series[i].Seeds > 1 {
-				text += " (" + atLeast[st.P99AtLeast] + formatMeasure(st.Unit, st.P99) + ")"
+				text += " (" + atLeast[st.P99AtLeast] + report.FormatMeasure(st.Unit, st.P99) + ")"
 			}
 			cells[st.Name][i+1] = text
 		}
@@ -103,21 +103,4 @@ func countRows(series []lab.Series, name string) (rows [][]any) {
 	add(title, func(st lab.Stat, _ int) int { return st.Unfinished })
 	add("runs with nothing to measure", func(st lab.Stat, seeds int) int { return seeds - st.N })
 	return rows
-}
-
-// formatMeasure formats a measure with its unit.
-func formatMeasure(unit string, v float64) string {
-	switch {
-	case unit == "us" && v >= 1e6:
-		return fmt.Sprintf("%.2f s", v/1e6)
-	case unit == "us" && v >= 100e3:
-		return fmt.Sprintf("%.0f ms", v/1e3)
-	case unit == "us":
-		return fmt.Sprintf("%.1f ms", v/1e3)
-	case unit == "1/s":
-		return fmt.Sprintf("%.0f/s", v)
-	case v == float64(int64(v)):
-		return fmt.Sprintf("%.0f", v)
-	}
-	return fmt.Sprintf("%.2f", v)
 }
