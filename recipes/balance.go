@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// Balancer selects one of the given instances, of which there is at least one. The balancers of
-// this package are safe for concurrent use.
+// Balancer selects one of the given instances, of which there is at least one. It must not modify
+// the slice. The balancers of this package are safe for concurrent use.
 type Balancer interface {
 	Pick(from []Instance, key string) (Instance, func())
 }
@@ -69,16 +69,24 @@ func (b *Weighted) Pick(from []Instance, _ string) (Instance, func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	total, best := 0, 0
-	credit := make(map[string]int, len(from)) // drops instances that are gone
+	if b.credit == nil {
+		b.credit = map[string]int{}
+	}
 	for n, i := range from {
 		total += i.weight()
-		credit[i.ID] = b.credit[i.ID] + i.weight()
-		if credit[i.ID] > credit[from[best].ID] {
+		b.credit[i.ID] += i.weight()
+		if b.credit[i.ID] > b.credit[from[best].ID] {
 			best = n
 		}
 	}
-	credit[from[best].ID] -= total
-	b.credit = credit
+	b.credit[from[best].ID] -= total
+	if len(b.credit) > len(from) { // drop the instances that are gone
+		old := b.credit
+		b.credit = make(map[string]int, len(from))
+		for _, i := range from {
+			b.credit[i.ID] = old[i.ID]
+		}
+	}
 	return from[best], func() {}
 }
 

@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -43,15 +44,13 @@ type Change struct {
 // While no server can be reached, the copy stays unchanged. After the loss of a session, the cache
 // reads every node again.
 type cache struct {
-	client    *Client
-	root      string
-	depth     int                    // levels of nodes below the root that are cached; -1 for all
-	wanted    func(name string) bool // selects the nodes below the root; nil for all
-	onChange  []func(Change)
-	ready     chan struct{} // closed when everything has been read once
-	readyOnce sync.Once
-	stop      context.CancelFunc
-	ended     chan struct{}
+	client *Client
+	root   string
+	cacheOptions
+	changes []Change      // since the last call of onComplete
+	ready   chan struct{} // closed when everything has been read once
+	stop    context.CancelFunc
+	ended   chan struct{}
 
 	mu    sync.Mutex
 	nodes map[string]*cached
@@ -59,11 +58,20 @@ type cache struct {
 
 	dirtyMu sync.Mutex // go-zookeeper's goroutines lock it: hold it only briefly
 	dirty   map[string]nodePart
-	order   []string
 	wake    chan struct{}
 	// exhausted has the nodes without sequence numbers. A new child does not change their pzxid, so
 	// a server cannot report one that was created while the client had no connection.
 	exhausted map[string]bool
+}
+
+// cacheOptions configure a cache. One goroutine calls the functions. They must not close the cache.
+type cacheOptions struct {
+	depth    int                    // levels of nodes below the root that are cached; -1 for all
+	wanted   func(name string) bool // selects the nodes below the root; nil for all
+	onChange []func(Change)         // get every change, in order
+	// onComplete gets the changes below the root whenever all listed nodes have been read. Its
+	// first call precedes the return of Ready, and may have no changes.
+	onComplete func([]Change)
 }
 
 // cached is a node with the names of its cached children.
@@ -80,27 +88,17 @@ const (
 	nodeChildren
 )
 
-// newCache starts a cache. One goroutine calls the functions in onChange with every change, in
-// order. They must not close the cache.
-func newCache(client *Client, root string, depth int, onChange []func(Change)) *cache {
-	return newPartialCache(client, root, depth, nil, onChange)
-}
-
-// newPartialCache is newCache for the nodes whose names are wanted. It reads no others.
-func newPartialCache(
-	client *Client, root string, depth int, wanted func(name string) bool, onChange []func(Change),
-) *cache {
+// newCache starts a cache.
+func newCache(client *Client, root string, o cacheOptions) *cache {
 	c := &cache{
-		client:   client,
-		root:     path.Clean(root),
-		depth:    depth,
-		wanted:   wanted,
-		onChange: onChange,
-		ready:    make(chan struct{}),
-		ended:    make(chan struct{}),
-		nodes:    map[string]*cached{},
-		dirty:    map[string]nodePart{},
-		wake:     make(chan struct{}, 1),
+		client:       client,
+		root:         path.Clean(root),
+		cacheOptions: o,
+		ready:        make(chan struct{}),
+		ended:        make(chan struct{}),
+		nodes:        map[string]*cached{},
+		dirty:        map[string]nodePart{},
+		wake:         make(chan struct{}, 1),
 
 		exhausted: map[string]bool{},
 	}
@@ -158,9 +156,6 @@ func (c *cache) level(p string) int {
 func (c *cache) markDirty(p string, a nodePart) {
 	c.dirtyMu.Lock()
 	defer c.dirtyMu.Unlock()
-	if c.dirty[p] == 0 {
-		c.order = append(c.order, p)
-	}
 	c.dirty[p] |= a
 	select {
 	case c.wake <- struct{}{}:
@@ -168,95 +163,145 @@ func (c *cache) markDirty(p string, a nodePart) {
 	}
 }
 
-func (c *cache) next() (string, nodePart) {
-	c.dirtyMu.Lock()
-	defer c.dirtyMu.Unlock()
-	if len(c.order) == 0 {
-		return "", 0
-	}
-	p := c.order[0]
-	c.order = c.order[1:]
-	a := c.dirty[p]
-	delete(c.dirty, p)
-	return p, a
+// partRead is the read of one part of a node.
+type partRead struct {
+	path string
+	part nodePart
+}
+
+// partValue is the result of a partRead.
+type partValue struct {
+	node  node
+	names []string
 }
 
 func (c *cache) run(ctx context.Context) {
-	for {
-		for p, a := c.next(); a != 0; p, a = c.next() {
-			if err := c.refresh(ctx, p, a); err != nil {
-				if ctx.Err() != nil || errors.Is(err, ErrClosed) {
-					return
-				}
+	for isFirst := true; ; isFirst = false {
+		// If a node was replaced during the first pass, the second finds its successor.
+		for range 2 {
+			if err := c.refresh(ctx); err != nil {
+				return
+			}
+		}
+		if c.onComplete != nil && (isFirst || len(c.changes) > 0) {
+			c.onComplete(c.changes)
+			c.changes = nil
+		}
+		if isFirst {
+			close(c.ready)
+		}
+		if c.client.await(ctx, c.wake) != nil {
+			return
+		}
+	}
+}
+
+// refresh reads the changed parts of all nodes and sets their watches again. Then it does that for
+// the new children, level by level. It fails only if ctx or the client ends.
+func (c *cache) refresh(ctx context.Context) error {
+	c.dirtyMu.Lock()
+	dirty := c.dirty
+	c.dirty = map[string]nodePart{}
+	c.dirtyMu.Unlock()
+	for len(dirty) > 0 {
+		reads := c.plan(dirty)
+		outcomes, err := readAll(ctx, c.client, reads, c.read)
+		if err != nil {
+			return err
+		}
+		dirty = map[string]nodePart{}
+		for i, r := range reads {
+			if r.part == data {
+				err = c.applyData(ctx, r.path, outcomes[i])
+			} else {
+				err = c.applyChildren(r.path, outcomes[i], dirty)
+			}
+			if ctx.Err() != nil || errors.Is(err, ErrClosed) {
+				return cmp.Or(ctx.Err(), err)
+			}
+			if err != nil {
 				c.mu.Lock()
 				c.err = err
 				c.mu.Unlock()
 			}
 		}
-		c.readyOnce.Do(func() { close(c.ready) })
-		select {
-		case <-c.wake:
-		case <-ctx.Done():
-			return
-		case <-c.client.done:
-			return
-		}
 	}
-}
-
-// refresh reads the changed parts of a node and sets their watches again.
-func (c *cache) refresh(ctx context.Context, p string, a nodePart) error {
-	if p != c.root && !c.has(path.Dir(p), path.Base(p)) {
-		c.remove(p)
-		return nil // no longer in the cache
-	}
-	if a&data != 0 {
-		n, err := readWithNewWatch(ctx, c.client, readNodeW(p))
-		if errors.Is(err, zk.ErrNoNode) {
-			c.remove(p)
-			if p != c.root {
-				return nil // the watch of its parent reports when it exists again
-			}
-			stat, err := readWithNewWatch(ctx, c.client, readStatW(p))
-			if err == nil && stat != nil {
-				c.markDirty(p, data|nodeChildren)
-			}
-			return err
-		}
-		if err != nil {
-			return err
-		}
-		c.put(Node{p, n.data, *n.stat})
-	}
-	if a&nodeChildren == 0 || c.level(p) == c.depth {
-		return nil
-	}
-	names, err := c.readChildren(ctx, p)
-	if errors.Is(err, zk.ErrNoNode) {
-		c.markDirty(p, data|nodeChildren)
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if c.wanted != nil {
-		names = slices.DeleteFunc(names, func(name string) bool { return !c.wanted(name) })
-	}
-	c.updateChildren(p, names)
 	return nil
 }
 
-// readChildren reads and watches the children of a node.
-func (c *cache) readChildren(ctx context.Context, p string) ([]string, error) {
-	return retry(ctx, c.client, func(conn *zk.Conn) ([]string, error) {
-		names, stat, _, err := conn.ChildrenW(p)
-		if err == nil && isExhausted(stat) {
-			c.dirtyMu.Lock()
-			defer c.dirtyMu.Unlock()
-			c.exhausted[p] = true
+// plan returns the reads for the dirty nodes, in the order in which to apply them. The server
+// executes them in any order. Lists come last, so that they restore a child that was missing when
+// its data was read.
+func (c *cache) plan(dirty map[string]nodePart) []partRead {
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(dirty)), c.isUnlisted)
+	var nodes, lists []partRead
+	for _, p := range paths {
+		if dirty[p]&data != 0 {
+			nodes = append(nodes, partRead{p, data})
 		}
-		return names, err
-	})
+		if dirty[p]&nodeChildren != 0 && c.level(p) != c.depth {
+			lists = append(lists, partRead{p, nodeChildren})
+		}
+	}
+	return append(nodes, lists...)
+}
+
+// read reads and watches a part of a node. The cache receives the event through its hook.
+func (c *cache) read(conn *zk.Conn, r partRead) (partValue, error) {
+	if r.part == data {
+		n, _, err := readNodeW(r.path)(conn)
+		return partValue{node: n}, err
+	}
+	l, _, err := readListingW(r.path)(conn)
+	if err == nil && isExhausted(l.stat) {
+		c.dirtyMu.Lock()
+		defer c.dirtyMu.Unlock()
+		c.exhausted[r.path] = true
+	}
+	return partValue{names: l.names}, err
+}
+
+func (c *cache) applyData(ctx context.Context, p string, o outcome[partValue]) error {
+	if c.isUnlisted(p) {
+		return nil
+	}
+	if o.err == nil {
+		c.put(Node{p, o.value.node.data, *o.value.node.stat})
+	}
+	if !errors.Is(o.err, zk.ErrNoNode) {
+		return o.err
+	}
+	c.remove(p)
+	if p != c.root {
+		return nil // the watch of its parent reports when it exists again
+	}
+	stat, err := readWithNewWatch(ctx, c.client, readStatW(p))
+	if err == nil && stat != nil {
+		c.markDirty(p, data|nodeChildren)
+	}
+	return err
+}
+
+// applyChildren adds the new children of a node to unread.
+func (c *cache) applyChildren(p string, o outcome[partValue], unread map[string]nodePart) error {
+	if _, isCached := c.get(p); !isCached {
+		return nil
+	}
+	if errors.Is(o.err, zk.ErrNoNode) {
+		c.markDirty(p, data|nodeChildren)
+		return nil
+	}
+	if o.err != nil {
+		return o.err
+	}
+	names := o.value.names
+	if c.wanted != nil {
+		names = slices.DeleteFunc(names, func(name string) bool { return !c.wanted(name) })
+	}
+	for _, name := range c.updateChildren(p, names) {
+		unread[path.Join(p, name)] = data | nodeChildren
+	}
+	return nil
 }
 
 func (c *cache) takeExhausted() []string {
@@ -266,11 +311,12 @@ func (c *cache) takeExhausted() []string {
 	return slices.Sorted(maps.Keys(c.exhausted))
 }
 
-func (c *cache) has(parent, name string) bool {
+// isUnlisted reports whether p is not, or no longer, among the cached children of its parent.
+func (c *cache) isUnlisted(p string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.nodes[parent]
-	return n != nil && n.children[name]
+	parent := c.nodes[path.Dir(p)]
+	return p != c.root && (parent == nil || !parent.children[path.Base(p)])
 }
 
 // put stores the state of a node.
@@ -280,8 +326,8 @@ func (c *cache) put(n Node) {
 	kind := Added
 	switch {
 	case old == nil:
-		c.nodes[n.Path] = &cached{node: n, children: map[string]bool{}}
-	case old.node.Stat.Czxid == n.Stat.Czxid && old.node.Stat.Mzxid == n.Stat.Mzxid:
+		c.nodes[n.Path] = &cached{node: n}
+	case isSameNode(&old.node.Stat, &n.Stat) && old.node.Stat.Mzxid == n.Stat.Mzxid:
 		old.node.Stat = n.Stat
 		c.mu.Unlock()
 		return
@@ -293,16 +339,12 @@ func (c *cache) put(n Node) {
 	c.notify(Change{kind, n})
 }
 
-// updateChildren compares the children of a node with the cached ones.
-func (c *cache) updateChildren(p string, names []string) {
+// updateChildren replaces the children of a cached node, and returns the new ones.
+func (c *cache) updateChildren(p string, names []string) (added []string) {
 	c.mu.Lock()
 	n := c.nodes[p]
-	if n == nil {
-		c.mu.Unlock()
-		return
-	}
-	now := map[string]bool{}
-	var gone, added []string
+	now := make(map[string]bool, len(names))
+	var gone []string
 	for _, name := range names {
 		now[name] = true
 		if !n.children[name] {
@@ -319,9 +361,7 @@ func (c *cache) updateChildren(p string, names []string) {
 	for _, name := range slices.Sorted(slices.Values(gone)) {
 		c.remove(path.Join(p, name))
 	}
-	for _, name := range slices.Sorted(slices.Values(added)) {
-		c.markDirty(path.Join(p, name), data|nodeChildren)
-	}
+	return added
 }
 
 // remove removes a node and everything below it, children before parents.
@@ -348,6 +388,9 @@ func (c *cache) remove(p string) {
 func (c *cache) notify(change Change) {
 	for _, f := range c.onChange {
 		f(change)
+	}
+	if c.onComplete != nil && change.Node.Path != c.root {
+		c.changes = append(c.changes, change)
 	}
 }
 

@@ -217,16 +217,25 @@ func TestChildRecreatedBeforeFirstRead(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
 	c, reported := client(t), make(changes, 100)
-	for _, name := range []string{"/a", "/b", "/c"} {
+	for _, name := range []string{"/a/b", "/a/c"} {
 		require.NoError(t, c.ensure(ctx, dir+name))
 	}
-	NewChildrenCache(client(t), dir, reported.record, func(ch Change) {
+	NewTreeCache(client(t), dir, reported.record, func(ch Change) {
 		switch ch.Node.Path {
-		case dir + "/a":
-			require.NoError(t, c.remove(ctx, dir+"/b"))
-		case dir + "/c":
-			require.NoError(t, c.ensure(ctx, dir+"/b"))
+		case dir + "/a": // its children have been listed
+			assert.NoError(t, c.remove(ctx, dir+"/a/b"))
+		case dir + "/a/c":
+			must.Get(c.create(ctx, dir+"/a/b", nil, 0))(t)
 		}
 	})
-	reported.expect(t, "added "+dir+"/a=", "added "+dir+"/c=", "added "+dir+"/b=")
+	reported.expect(t, "added "+dir+"=", "added "+dir+"/a=", "added "+dir+"/a/c=", "added "+dir+"/a/b=")
+}
+
+// TestListsAreAppliedLast covers a child that is created again between the read of its data and the
+// list of its parent. No further event reports it.
+func TestListsAreAppliedLast(t *testing.T) {
+	c := &cache{root: "/", cacheOptions: cacheOptions{depth: 1}}
+	c.nodes = map[string]*cached{"/": {children: map[string]bool{"a": true}}}
+	reads := c.plan(map[string]nodePart{"/": nodeChildren, "/a": data | nodeChildren, "/gone": data})
+	assert.Equal(t, []partRead{{"/a", data}, {"/", nodeChildren}}, reads)
 }

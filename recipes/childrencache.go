@@ -18,7 +18,7 @@ func NewChildrenCache(c *Client, dir string, onChange ...func(Change)) *Children
 			}
 		}
 	}
-	return &ChildrenCache{newCache(c, dir, 1, filtered)}
+	return &ChildrenCache{newCache(c, dir, cacheOptions{depth: 1, onChange: filtered})}
 }
 
 // Children returns the children, sorted by name.

@@ -48,7 +48,8 @@ type Options struct {
 	// permissions.
 	ACL []zk.ACL
 	// Scheme and Auth are the client's credentials, such as "digest" and "user:password". They are
-	// used if Scheme is not empty.
+	// used if Scheme is not empty. If a server rejects them, the client closes, and calls return an
+	// error that is both zk.ErrAuthFailed and [ErrClosed].
 	Scheme string
 	Auth   []byte
 	// TLS makes the client use TLS on the connections that Dial opens. If its ServerName is empty,
@@ -66,36 +67,39 @@ type Options struct {
 type Client struct {
 	conn       *zk.Conn
 	acl        []zk.ACL
+	logger     zk.Logger
+	sizes      requestSizes
 	done       chan struct{} // closed when the client is closed: no new requests
+	closeErr   error         // ErrClosed, or an error that wraps it; set before done is closed
 	connClosed chan struct{} // closed when the connection is closed: no more responses
 	// authenticated is closed when the credentials have been sent. All requests wait for it.
 	authenticated  chan struct{}
 	stopOnce       sync.Once
 	connClosedOnce sync.Once // closes connClosed
 
-	mu           sync.Mutex
-	closed       bool
-	granted      grant         // from the connect response of the current connection
-	lastResponse time.Time     // time of the last response
-	connErr      error         // why there is no connection; nil if there is one
-	lastZxid     int64         // greatest zxid in a response
-	current      *session      // nil if there is no session to rely on
-	deadline     *time.Timer   // runs while current is disconnected
-	changed      chan struct{} // closed and replaced when current is set
-	hooks        map[int]func(zk.Event)
-	nextHook     int
-	watches      map[watchKey]*watch // watches that have not fired
-	tasks        sync.WaitGroup
+	mu       sync.Mutex
+	closed   bool
+	granted  grant         // from the connect response of the current connection
+	connErr  error         // why there is no connection; nil if there is one
+	lastZxid int64         // greatest zxid in a response
+	current  *session      // nil if there is no session to rely on
+	changed  chan struct{} // closed and replaced when current is set
+	hooks    map[int]func(zk.Event)
+	nextHook int
+	watches  map[watchKey]*watch // watches that have not fired
+	tasks    sync.WaitGroup
 }
 
-// session is a period during which this client can rely on its ZooKeeper session. If the client is
-// disconnected for too long, the period ends. If the ZooKeeper session still exists after the
-// reconnect, a new period begins.
+// session is a period during which this client can rely on its ZooKeeper session. If no server
+// responds for too long, the period ends. If the ZooKeeper session still exists, a new period
+// begins with the next response.
 type session struct {
-	id      int64
-	timeout time.Duration
-	ctx     context.Context // ends with the cause ErrLost
-	cancel  context.CancelCauseFunc
+	id     int64
+	ctx    context.Context // ends with the cause ErrLost
+	cancel context.CancelCauseFunc
+	// Client.mu guards these fields.
+	until time.Time   // the end of the period, unless a response arrives
+	timer *time.Timer // fires at until
 }
 
 // grant is what a server states about a session in its connect response.
@@ -114,8 +118,12 @@ func (noLogger) Printf(string, ...any) {}
 
 // Connect returns a client for the given servers, each "host:port". It returns at once and connects
 // in the background; the first call waits for the connection. It returns an error if the arguments
-// are invalid or no name can be resolved.
+// are invalid or no name can be resolved. An address cannot have a chroot.
 func Connect(servers []string, o Options) (*Client, error) {
+	servers, err := checkAddresses(servers)
+	if err != nil {
+		return nil, err
+	}
 	if o.SessionTimeout == 0 {
 		o.SessionTimeout = 10 * time.Second
 	}
@@ -139,6 +147,8 @@ func Connect(servers []string, o Options) (*Client, error) {
 	}
 	c := &Client{
 		acl:           o.ACL,
+		logger:        o.Logger,
+		granted:       grant{timeout: o.SessionTimeout},
 		done:          make(chan struct{}),
 		connClosed:    make(chan struct{}),
 		authenticated: make(chan struct{}),
@@ -151,7 +161,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 		c.acl = zk.WorldACL(zk.PermAll)
 	}
 	conn, events, err := zk.Connect(servers, o.SessionTimeout,
-		zk.WithDialer(c.dialer(o.Dial)),
+		zk.WithDialer((&dialer{client: c, o: o}).dial),
 		zk.WithEventCallback(c.handleEvent),
 		zk.WithHostProvider(o.HostProvider),
 		zk.WithLogger(o.Logger),
@@ -166,7 +176,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 		// The callback has handled the events. The channel is closed with the connection.
 		for range events {
 		}
-		c.stop()
+		c.stop(ErrClosed)
 		c.connClosedOnce.Do(func() { close(c.connClosed) })
 	}()
 	// Close does not wait for this goroutine either.
@@ -179,8 +189,8 @@ func Connect(servers []string, o Options) (*Client, error) {
 	return c, nil
 }
 
-// authenticate sends the credentials until the server has answered or the client is closed. If the
-// server rejects them, it also rejects the requests that follow.
+// authenticate sends the credentials until the server has answered or the client is closed. The
+// connection detects a rejection, because go-zookeeper reports none after a reconnect.
 func (c *Client) authenticate(scheme string, auth []byte) {
 	for {
 		err := c.conn.AddAuth(scheme, auth)
@@ -197,17 +207,18 @@ func (c *Client) Conn() *zk.Conn { return c.conn }
 // Close ends the session and everything that it holds. It waits for the client's goroutines, except
 // for those whose requests go-zookeeper leaves unanswered.
 func (c *Client) Close() {
-	c.stop() // first, so that retries end
+	c.stop(ErrClosed) // first, so that retries end
 	c.conn.Close()
 	c.connClosedOnce.Do(func() { close(c.connClosed) })
 	c.tasks.Wait()
 }
 
-func (c *Client) stop() {
+// stop ends the session's period, and makes calls return err.
+func (c *Client) stop(err error) {
 	c.stopOnce.Do(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.closed = true
+		c.closed, c.closeErr = true, err
 		c.loseSession()
 		close(c.done)
 	})
@@ -247,12 +258,12 @@ func (c *Client) handleEvent(e zk.Event) {
 	if e.Type == zk.EventSession {
 		switch e.State {
 		case zk.StateHasSession:
-			c.onConnected()
+			c.connErr = nil
 		case zk.StateDisconnected:
 			if c.connErr == nil {
 				c.connErr = fmt.Errorf("%s closed the connection", e.Server)
 			}
-			c.onDisconnected()
+			c.sizes.onDisconnected()
 		case zk.StateExpired:
 			c.loseSession()
 			c.lastZxid = 0
@@ -263,48 +274,37 @@ func (c *Client) handleEvent(e zk.Event) {
 	}
 }
 
-// onConnected is called when a server has accepted the session. The caller holds c.mu.
-func (c *Client) onConnected() {
-	c.connErr = nil
-	c.stopDeadline()
-	sameSession := c.current != nil && c.current.id == c.granted.id
-	if c.closed || sameSession {
+// renewSession is called with each response. The period's timer always runs, so that its end does
+// not depend on go-zookeeper noticing a failure. The caller holds c.mu.
+func (c *Client) renewSession() {
+	now, limit := time.Now(), c.granted.timeout*5/6
+	if s := c.current; s != nil && s.id == c.granted.id && now.Before(s.until) {
+		s.until = now.Add(limit)
+		s.timer.Reset(limit)
 		return
 	}
 	c.loseSession()
-	ctx, cancel := context.WithCancelCause(context.Background())
-	c.current = &session{id: c.granted.id, timeout: c.granted.timeout, ctx: ctx, cancel: cancel}
+	if c.closed {
+		return
+	}
+	s := &session{id: c.granted.id, until: now.Add(limit)}
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.timer = time.AfterFunc(limit, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.current == s && !time.Now().Before(s.until) {
+			c.loseSession()
+		}
+	})
+	c.current = s
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// onDisconnected starts a timer. When it fires, the client no longer relies on the session. The
-// caller holds c.mu.
-func (c *Client) onDisconnected() {
-	s := c.current
-	if s == nil || c.deadline != nil {
-		return
-	}
-	c.deadline = time.AfterFunc(time.Until(c.lastResponse.Add(s.timeout*5/6)), func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.current == s && c.deadline != nil {
-			c.loseSession()
-		}
-	})
-}
-
-func (c *Client) stopDeadline() {
-	if c.deadline != nil {
-		c.deadline.Stop()
-		c.deadline = nil
-	}
-}
-
 // loseSession ends the current session's context. The caller holds c.mu.
 func (c *Client) loseSession() {
-	c.stopDeadline()
 	if c.current != nil {
+		c.current.timer.Stop()
 		c.current.cancel(ErrLost)
 		c.current = nil
 	}
@@ -333,7 +333,7 @@ func (c *Client) await(ctx context.Context, ch <-chan struct{}) error {
 	case <-ctx.Done():
 		return c.contextError(ctx)
 	case <-c.done:
-		return ErrClosed
+		return c.closeErr
 	}
 }
 

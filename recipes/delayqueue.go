@@ -35,8 +35,9 @@ func (q *DelayQueue) Put(ctx context.Context, data []byte, at time.Time) error {
 // due returns the time in a name of the form queue-|HEX|SEQUENCE. Items without a time are due at
 // once.
 func due(name string) time.Time {
-	if parts := strings.Split(name, "|"); len(parts) >= 3 {
-		if ms, err := strconv.ParseInt(parts[len(parts)-2], 16, 64); err == nil {
+	head := name[:max(0, strings.LastIndexByte(name, '|'))]
+	if i := strings.LastIndexByte(head, '|'); i >= 0 {
+		if ms, err := strconv.ParseInt(head[i+1:], 16, 64); err == nil {
 			return time.UnixMilli(ms)
 		}
 	}

@@ -1,75 +1,167 @@
 package recipes
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-zookeeper/zk"
 )
 
-// dialer returns a dialer whose connections also decode what the servers send. That gives two facts
-// that go-zookeeper does not offer: the session timeout that the server has granted, and the time
-// of its last response.
-//
-// The connections also correct an error of go-zookeeper 1.0.4. After a reconnect, it sets its
-// watches again with the last zxid that it knows. That zxid may come from a response over the new
-// connection, and the server then reports no changes of children before it.
-func (c *Client) dialer(dial zk.Dialer) zk.Dialer {
-	return func(network, address string, timeout time.Duration) (net.Conn, error) {
-		conn, err := dial(network, address, timeout)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if err != nil {
-			c.connErr = err
-			return nil, err
-		}
-		c.connErr = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
-			"require TLS", address)
-		return &trackedConn{Conn: conn, client: c, first: true, lastZxid: c.lastZxid}, nil
-	}
+// The operations and error codes that a connection looks for.
+const (
+	opSetAuth    = 100
+	opSetWatches = 101 // its request begins with the last zxid seen
+
+	codeSessionExpired = -112
+	codeAuthFailed     = -115
+	codeSessionMoved   = -118
+)
+
+// dialer opens a client's connections. go-zookeeper uses one connection at a time, so the fields
+// need no lock.
+type dialer struct {
+	client *Client
+	o      Options
+
+	timeouts     int       // connect requests that have timed out since the last connect response
+	refusedSince time.Time // since when servers close connections without a connect response
+	unused       int       // connections in a row that have got only the connect response
 }
 
-// trackedConn is a connection that decodes the frames from a server.
+// dial is a [zk.Dialer].
+func (d *dialer) dial(network, address string, timeout time.Duration) (net.Conn, error) {
+	c := d.client
+	select { // go-zookeeper does not pause after a server has accepted the session
+	case <-time.After(min(time.Duration(d.unused)*10*time.Millisecond, time.Second)):
+	case <-c.done:
+	}
+	conn, err := d.o.Dial(network, address, timeout)
+	servers := max(d.o.HostProvider.Len(), 3) // one address may lead to a whole ensemble
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		c.connErr = err
+		return nil, err
+	}
+	c.connErr = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
+		"require TLS", address)
+	// Each server gets its share of the session timeout. The share grows, in case all are slow.
+	share := c.granted.timeout * time.Duration(min(d.timeouts+1, servers)) / time.Duration(servers)
+	mayHaveExpired := !d.refusedSince.IsZero() && time.Since(d.refusedSince) > c.granted.timeout*3/2
+	return &trackedConn{
+		Conn:      conn,
+		dialer:    d,
+		in:        bufio.NewReaderSize(conn, 32<<10),
+		lastZxid:  c.lastZxid,
+		connectBy: time.Now().Add(max(share, timeout)),
+		isProbe:   mayHaveExpired && c.lastZxid != 0,
+	}, nil
+}
+
+// trackedConn is a connection that decodes the frames from a server. That gives two facts that
+// go-zookeeper does not offer: the session timeout that the server has granted, and the time of its
+// last response. It also corrects errors of go-zookeeper 1.0.4.
 type trackedConn struct {
 	net.Conn
-	client   *Client
-	lastZxid int64    // last zxid seen before this connection
-	first    bool     // the next frame is the response to the connect request
-	head     [20]byte // length and first bytes of the current frame
-	got      int      // bytes of the current frame received so far, including the length
+	*dialer
+	in        *bufio.Reader
+	lastZxid  int64     // last zxid seen before this connection
+	connectBy time.Time // deadline for the connect response
+	// isProbe is set if the connection only asks whether the session has expired. A server that has
+	// lost its data refuses a client that has seen a later zxid, so a probe states none.
+	isProbe bool
+
+	hasWritten bool         // the connect request has been sent
+	authXid    atomic.Int32 // of the request with the credentials from the options
+
+	hasSession bool     // the connect response has arrived
+	head       [20]byte // length and first bytes of the current frame
+	got        int      // bytes of the current frame received so far, including the length
+}
+
+// SetReadDeadline implements [net.Conn]. go-zookeeper would wait for the connect response for more
+// than six session timeouts.
+func (c *trackedConn) SetReadDeadline(t time.Time) error {
+	if !c.hasSession {
+		t = c.connectBy
+	}
+	return c.Conn.SetReadDeadline(t)
 }
 
 // Read implements [net.Conn].
 func (c *trackedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	c.scan(b[:n])
-	if err != nil && isAlert(err) {
+	n, err := c.in.Read(b)
+	if err := c.scan(b[:n]); err != nil {
+		return 0, err
+	}
+	if err == nil {
+		return n, nil
+	}
+	switch {
+	case isAlert(err):
 		c.client.mu.Lock()
-		defer c.client.mu.Unlock()
 		c.client.connErr = fmt.Errorf("TLS with %s: %w", c.RemoteAddr(), err)
+		c.client.mu.Unlock()
+	case c.hasSession:
+		_ = c.Close() // go-zookeeper would wait for a blocked write before it reconnects
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.timeouts++
+	case c.refusedSince.IsZero():
+		c.refusedSince = time.Now()
 	}
 	return n, err
 }
 
-// opSetWatches is the operation that sets watches again. Its request begins with the last zxid
-// seen.
-const opSetWatches = 101
-
-// Write implements [net.Conn]. It corrects the zxid in requests that set watches again. It relies
-// on go-zookeeper writing one request at a time: length, xid, operation, body.
+// Write implements [net.Conn]. It relies on go-zookeeper writing one request at a time: length,
+// xid, operation, body.
 func (c *trackedConn) Write(b []byte) (int, error) {
-	if len(b) >= 20 && binary.BigEndian.Uint32(b[8:]) == opSetWatches {
-		b = bytes.Clone(b)
-		binary.BigEndian.PutUint64(b[12:], uint64(c.lastZxid))
+	switch op := int32At(b, 8); {
+	case !c.hasWritten: // connect request: length, protocol version, last zxid seen
+		c.hasWritten = true
+		if c.isProbe {
+			b = withZxid(b, 8, 0)
+		}
+	case op == opSetWatches:
+		// go-zookeeper's zxid may come from a response over this connection. The server would
+		// report no changes of children before it.
+		b = withZxid(b, 12, c.lastZxid)
+	case op == opSetAuth && c.hasOwnCredentials(b):
+		c.authXid.Store(int32At(b, 4))
 	}
-	return c.Conn.Write(b)
+	c.client.sizes.onSent(len(b) - 4)
+	if _, err := c.Conn.Write(b); err != nil {
+		// The next read reports the failure. After a failed write, go-zookeeper would fail the
+		// request twice, and block forever if it had the credentials.
+		_ = c.Close()
+	}
+	return len(b), nil
+}
+
+// hasOwnCredentials reports whether a request to authenticate has the credentials from the options.
+func (c *trackedConn) hasOwnCredentials(request []byte) bool {
+	const schemeAt = 20 // after the header, a type and the scheme's length
+	scheme := request[schemeAt:][:int32At(request, schemeAt-4)]
+	return c.o.Scheme != "" && string(scheme) == c.o.Scheme && bytes.HasSuffix(request, c.o.Auth)
+}
+
+func int32At(b []byte, offset int) int32 { return int32(binary.BigEndian.Uint32(b[offset:])) }
+
+// withZxid returns a copy of a request with another zxid.
+func withZxid(request []byte, offset int, zxid int64) []byte {
+	request = bytes.Clone(request)
+	binary.BigEndian.PutUint64(request[offset:], uint64(zxid))
+	return request
 }
 
 // scan processes the next bytes of the stream.
-func (c *trackedConn) scan(b []byte) {
+func (c *trackedConn) scan(b []byte) error {
 	for len(b) > 0 {
 		want := 4
 		if c.got >= 4 {
@@ -81,30 +173,59 @@ func (c *trackedConn) scan(b []byte) {
 		}
 		c.got += n
 		b = b[n:]
-		if c.got >= 4 && c.got == 4+int(binary.BigEndian.Uint32(c.head[:])) {
+		if c.got < 4 || c.got < 4+int(binary.BigEndian.Uint32(c.head[:])) {
+			continue
+		}
+		c.got = 0
+		if c.hasSession {
 			c.handleFrame()
-			c.got = 0
+		} else if err := c.handleConnectResponse(); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// handleFrame processes a complete frame. Events do not count as responses, because a server sends
-// them even if it has received nothing from this client.
+var errProbed = errors.New("the session still exists: reconnecting with the last zxid")
+
+// handleConnectResponse processes the first frame: protocol version, timeout, session id, password.
+func (c *trackedConn) handleConnectResponse() error {
+	c.timeouts, c.refusedSince = 0, time.Time{}
+	id := int64(binary.BigEndian.Uint64(c.head[12:]))
+	switch {
+	case id == 0: // expired
+		_ = c.Close() // go-zookeeper leaves it open
+		return nil
+	case c.isProbe: // this server may have older data than the client has seen
+		return errProbed
+	}
+	c.hasSession = true
+	c.unused++
+	c.client.mu.Lock()
+	defer c.client.mu.Unlock()
+	c.client.granted = grant{id, time.Duration(int32At(c.head[:], 8)) * time.Millisecond}
+	c.client.renewSession()
+	return nil
+}
+
+// handleFrame processes a later frame: xid, zxid, error code. Events do not count as responses,
+// because a server sends them even if it has received nothing from this client.
 func (c *trackedConn) handleFrame() {
-	client := c.client
+	client, xid, code := c.client, int32At(c.head[:], 4), int32At(c.head[:], 16)
+	if xid == -1 || code == codeSessionExpired || code == codeSessionMoved {
+		return
+	}
+	if code == codeAuthFailed && xid == c.authXid.Load() {
+		client.stop(fmt.Errorf("%w: %s has rejected its credentials for the scheme %q: %w",
+			ErrClosed, c.RemoteAddr(), c.o.Scheme, zk.ErrAuthFailed))
+		go client.Close() // it waits for this goroutine
+		return
+	}
+	c.unused = 0
 	client.mu.Lock()
 	defer client.mu.Unlock()
-	switch xid := int32(binary.BigEndian.Uint32(c.head[4:])); {
-	case c.first: // connect response: protocol version, timeout, session id, password
-		client.granted = grant{
-			id:      int64(binary.BigEndian.Uint64(c.head[12:])),
-			timeout: time.Duration(int32(binary.BigEndian.Uint32(c.head[8:]))) * time.Millisecond,
-		}
-		c.first = false
-	case xid == -1: // event
-		return
-	case xid >= 0: // response: xid, zxid
+	if xid >= 0 {
 		client.lastZxid = max(client.lastZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
 	}
-	client.lastResponse = time.Now()
+	client.renewSession()
 }

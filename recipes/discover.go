@@ -19,25 +19,36 @@ type Service struct {
 	listeners []func([]Instance)
 
 	stop           context.CancelFunc
-	instanceCaches []*ChildrenCache
+	instanceCaches []*cache
 	rulesOnce      sync.Once
 	ruleCaches     []*cache
 
-	changeMu   sync.Mutex       // held for a whole change, so that listeners get them in order
-	registered []*Instance      // before the rules are applied
-	rules      map[string]*Rule // by path
+	changeMu   sync.Mutex           // held for a whole change, so that listeners get them in order
+	isLoaded   bool                 // all directories have been read once
+	registered map[string]*Instance // by name of the node, before the rules are applied
+	rules      map[string]*Rule     // by path
 
 	mu           sync.Mutex
 	list         []Instance
+	pools        []pool           // of list
 	decodeErrors map[string]error // by name of the node
 }
+
+// pool has the instances to pick from for some parameters.
+type pool struct {
+	params    map[string]string
+	instances []Instance
+}
+
+// maxPools limits the pools of a service. When there are more, the oldest is dropped.
+const maxPools = 64
 
 // ErrNoInstance is returned by [Service.Pick] if no enabled instance is registered.
 var ErrNoInstance = errors.New("recipes: no instance of the service")
 
 // Discover returns the list of a service's instances and keeps it up to date. It waits until the
-// list has been read once. The functions are called with every new list, one call at a time. They
-// must not close the service.
+// list has been read once. The functions are called with every new list, one call at a time. Each
+// list is complete, and may contain several changes. The functions must not close the service.
 //
 // The list follows the rules that operators have stored for the service; see [Rule]. Rules that the
 // client may not read have no effect.
@@ -48,6 +59,7 @@ func (r *Registry) Discover(
 		r:            r,
 		name:         service,
 		listeners:    onChange,
+		registered:   map[string]*Instance{},
 		rules:        map[string]*Rule{},
 		decodeErrors: map[string]error{},
 	}
@@ -58,34 +70,34 @@ func (r *Registry) Discover(
 		// Providers with an older version of this package do not escape the name.
 		dirs = append(dirs, path.Join(r.base, service, "providers"))
 	}
+	if r.layout == DubboServices {
+		s.rulesOnce.Do(s.watchRules)
+	}
+	o := cacheOptions{depth: 1, onComplete: func(c []Change) { s.changeInstances(running, c) }}
 	for _, dir := range dirs {
-		c := NewChildrenCache(r.c, dir, func(c Change) { s.changeInstance(running, c) })
-		s.instanceCaches = append(s.instanceCaches, c)
+		s.instanceCaches = append(s.instanceCaches, newCache(r.c, dir, o))
+	}
+	for _, c := range s.instanceCaches {
 		if err := c.Ready(ctx); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("discover %q: %w", service, err)
 		}
 	}
+	s.changeMu.Lock()
+	defer s.changeMu.Unlock()
+	s.isLoaded = true
+	s.publish(len(s.registered) > 0)
 	return s, nil
 }
 
-// watchRules starts to follow Dubbo's rules, and waits until they have been read once.
-func (s *Service) watchRules(ctx context.Context) {
+// watchRules starts to follow Dubbo's rules.
+func (s *Service) watchRules() {
 	for _, dir := range RuleDirs(s.r.layout, s.r.base, s.name) {
-		var wanted func(string) bool
+		o := cacheOptions{depth: 1, onComplete: s.changeRules}
 		if strings.HasSuffix(dir, "/"+dubboConfigDir) {
-			wanted = s.needsSharedRule
+			o.wanted = s.needsSharedRule
 		}
-		change := func(c Change) {
-			if c.Node.Path != dir {
-				s.changeRule(c)
-			}
-		}
-		c := newPartialCache(s.r.c, dir, 1, wanted, []func(Change){change})
-		s.ruleCaches = append(s.ruleCaches, c)
-	}
-	for _, c := range s.ruleCaches {
-		_ = c.Ready(ctx) // rules that cannot be read have no effect
+		s.ruleCaches = append(s.ruleCaches, newCache(s.r.c, dir, o))
 	}
 }
 
@@ -97,18 +109,23 @@ func (s *Service) needsSharedRule(name string) bool {
 		(s.r.layout == DubboServices && kind == ".tag-router")
 }
 
-// changeRule applies the change of a node that may be a rule.
-func (s *Service) changeRule(c Change) {
+// changeRules applies the changes in a directory of rules.
+func (s *Service) changeRules(changes []Change) {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
+	for _, c := range changes {
+		s.changeRule(c)
+	}
+	s.publish(false)
+}
+
+// changeRule applies the change of a node that may be a rule. The caller holds s.changeMu.
+func (s *Service) changeRule(c Change) {
 	rule, err := ParseRule(s.r.layout, c.Node.Path, c.Node.Data)
 	s.recordError(c, err)
 	delete(s.rules, c.Node.Path)
 	if rule != nil && c.Type != Removed {
 		s.rules[c.Node.Path] = rule
-	}
-	if list := s.choose(); !slices.EqualFunc(list, s.Instances(), sameChoice) {
-		s.publish(list)
 	}
 }
 
@@ -117,35 +134,43 @@ func sameChoice(a, b Instance) bool {
 	return a.Disabled == b.Disabled && a.Weight == b.Weight && maps.Equal(a.Params, b.Params)
 }
 
-// changeInstance applies the change of a node in the directory of the service.
-func (s *Service) changeInstance(ctx context.Context, c Change) {
-	name := path.Base(c.Node.Path)
-	if isVector(s.r.layout, name) {
-		s.changeRule(c)
-		return
+// changeInstances applies the changes in a directory of the service.
+func (s *Service) changeInstances(ctx context.Context, changes []Change) {
+	parsed := make([]outcome[Instance], len(changes))
+	isDubbo := false
+	for n, c := range changes {
+		p := &parsed[n]
+		p.value, p.err = ParseInstance(s.r.layout, s.name, path.Base(c.Node.Path), c.Node.Data)
+		isDubbo = isDubbo || p.value.Protocol != ""
 	}
-	i, err := ParseInstance(s.r.layout, s.name, name, c.Node.Data)
-	if i.Protocol != "" {
+	if isDubbo {
 		// Only Dubbo has directories of rules. They are read before its first instance is listed,
 		// so that no list has an instance enabled by mistake.
-		s.rulesOnce.Do(func() { s.watchRules(ctx) })
+		s.rulesOnce.Do(s.watchRules)
+		for _, c := range s.ruleCaches {
+			_ = c.Ready(ctx) // rules that cannot be read have no effect
+		}
 		if ctx.Err() != nil {
 			return
 		}
 	}
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	s.recordError(c, err)
-	at, there := slices.BinarySearchFunc(s.registered, name, func(i *Instance, name string) int {
-		return strings.Compare(i.node, name)
-	})
-	if there {
-		s.registered = slices.Delete(s.registered, at, at+1)
+	hasChanged := false
+	for n, c := range changes {
+		name := path.Base(c.Node.Path)
+		if isVector(s.r.layout, name) {
+			s.changeRule(c)
+			continue
+		}
+		hasChanged = true
+		s.recordError(c, parsed[n].err)
+		delete(s.registered, name)
+		if c.Type != Removed && parsed[n].err == nil {
+			s.registered[name] = new(parsed[n].value) // a copy, so that parsed can be freed
+		}
 	}
-	if c.Type != Removed && err == nil {
-		s.registered = slices.Insert(s.registered, at, &i)
-	}
-	s.publish(s.choose())
+	s.publish(hasChanged)
 }
 
 func (s *Service) recordError(c Change, err error) {
@@ -160,16 +185,28 @@ func (s *Service) recordError(c Change, err error) {
 
 // choose returns a new list, because callers may still use the old one.
 func (s *Service) choose() []Instance {
-	list := make([]Instance, len(s.registered))
-	for n, i := range Choose(s.registered, slices.Collect(maps.Values(s.rules))) {
+	sorted := slices.SortedFunc(maps.Values(s.registered), func(a, b *Instance) int {
+		return strings.Compare(a.node, b.node)
+	})
+	list := make([]Instance, len(sorted))
+	for n, i := range Choose(sorted, slices.Collect(maps.Values(s.rules))) {
 		list[n] = *i
 	}
 	return list
 }
 
-func (s *Service) publish(list []Instance) {
+// publish replaces the list if the instances have changed, or the effect of the rules. The caller
+// holds s.changeMu.
+func (s *Service) publish(hasChanged bool) {
+	if !s.isLoaded {
+		return
+	}
+	list := s.choose()
+	if !hasChanged && slices.EqualFunc(list, s.Instances(), sameChoice) {
+		return
+	}
 	s.mu.Lock()
-	s.list = list
+	s.list, s.pools = list, nil
 	s.mu.Unlock()
 	for _, f := range s.listeners {
 		f(list)
@@ -204,14 +241,32 @@ func (s *Service) Pick(b Balancer, key string) (i Instance, done func(), err err
 func (s *Service) PickMatching(
 	b Balancer, key string, params map[string]string,
 ) (i Instance, done func(), err error) {
-	from := slices.DeleteFunc(slices.Clone(s.Instances()), func(i Instance) bool {
-		return i.Disabled || !i.hasParams(params) || i.tag() != params[DubboTag]
-	})
+	from := s.matching(params)
 	if len(from) == 0 {
 		return Instance{}, func() {}, fmt.Errorf("%q: %w", s.name, ErrNoInstance)
 	}
 	i, done = b.Pick(from, key)
 	return i, done, nil
+}
+
+// matching returns the enabled instances that have all of params.
+func (s *Service) matching(params map[string]string) []Instance {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.pools {
+		if maps.Equal(p.params, params) {
+			return p.instances
+		}
+	}
+	isExcluded := func(i Instance) bool {
+		return i.Disabled || !i.hasParams(params) || i.tag() != params[DubboTag]
+	}
+	from := s.list
+	if slices.ContainsFunc(from, isExcluded) {
+		from = slices.Clone(slices.DeleteFunc(slices.Clone(from), isExcluded)) // frees the rest
+	}
+	s.pools = append(s.pools[max(0, len(s.pools)+1-maxPools):], pool{maps.Clone(params), from})
+	return from
 }
 
 // Close stops the updates. The list can still be used.

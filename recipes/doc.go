@@ -15,7 +15,7 @@
 //
 // A server ends a session when it has received nothing from the client for the session timeout. A
 // client without a connection cannot see that. It therefore gives the session up when it has
-// received nothing from a server for five sixths of the timeout. A program that stops its work when
+// received no response for five sixths of the timeout. A program that stops its work when
 // [Lease.Context] ends thus stops before another client can get the lease. This assumes that all
 // clocks run at the same speed, and that a round trip takes less than a sixth of the timeout. A
 // process that is suspended for longer cannot stop in time, with any lock service. Fencing tokens

@@ -116,18 +116,16 @@ func (e *Election) Candidates(ctx context.Context) ([]Leader, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []Leader
-	for _, p := range contenders {
-		n, err := e.waitQueue.c.get(ctx, p.path())
-		if errors.Is(err, zk.ErrNoNode) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, Leader{string(n.data), n.stat.Czxid})
+	names := make([]string, len(contenders))
+	for i, p := range contenders {
+		names[i] = p.name
 	}
-	return all, nil
+	nodes, err := e.waitQueue.c.getAll(ctx, e.waitQueue.dir, names)
+	var all []Leader
+	for _, n := range nodes {
+		all = append(all, Leader{string(n.Data), n.Stat.Czxid})
+	}
+	return all, err
 }
 
 // Observe calls f with the current leader, and again after each change. It returns when ctx ends or

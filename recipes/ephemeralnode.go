@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"path"
@@ -12,10 +13,11 @@ import (
 // ephemeralNode maintains an ephemeral node. It creates the node again if the session expires or
 // the node is deleted.
 type ephemeralNode struct {
-	c    *Client
-	path string
-	stop context.CancelFunc
-	done chan struct{} // closed when the node is no longer maintained
+	c      *Client
+	path   string
+	stop   context.CancelFunc
+	done   chan struct{} // closed when the node is no longer maintained
+	stored *[]byte       // the data that run has last seen in the node; nil before its creation
 
 	mu        sync.Mutex
 	data      []byte
@@ -45,7 +47,7 @@ func (c *Client) keepNode(p string, data []byte) *ephemeralNode {
 		defer e.mu.Unlock()
 		e.err = err
 	}) {
-		e.err = ErrClosed
+		e.err = c.closeErr
 		close(e.done)
 	}
 	return e
@@ -88,7 +90,7 @@ func (e *ephemeralNode) close(ctx context.Context) error {
 		<-e.done
 		gone <- e.remove()
 	}) {
-		return ErrClosed
+		return e.c.closeErr
 	}
 	select {
 	case err := <-gone:
@@ -127,6 +129,7 @@ func (e *ephemeralNode) run(ctx context.Context) error {
 			}
 			continue
 		}
+		e.stored = &w.value.data
 		e.readyOnce.Do(func() { close(e.ready) })
 		select {
 		case <-w.triggered:
@@ -135,7 +138,7 @@ func (e *ephemeralNode) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return e.c.contextError(ctx)
 		case <-e.c.done:
-			return ErrClosed
+			return e.c.closeErr
 		}
 	}
 }
@@ -165,6 +168,9 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 			if err := e.c.ensureContainer(ctx, path.Dir(e.path)); err != nil {
 				return err
 			}
+			continue
+		case errors.Is(err, errTooLarge) && e.dropUpdate(data):
+			e.c.logger.Printf("update of %s dropped: %v", e.path, err)
 			continue
 		case !errors.Is(err, zk.ErrNodeExists):
 			return err
@@ -198,6 +204,20 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 		}
 	}
 	return e.c.contextError(ctx)
+}
+
+// dropUpdate returns to the stored data, so that the node outlasts an update that cannot be sent.
+// It returns false if there is no other data.
+func (e *ephemeralNode) dropUpdate(refused []byte) bool {
+	if e.stored == nil || bytes.Equal(*e.stored, refused) {
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if bytes.Equal(e.data, refused) {
+		e.data = *e.stored
+	}
+	return true
 }
 
 func (e *ephemeralNode) setOwner(s *session) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 
 	"github.com/go-zookeeper/zk"
@@ -36,7 +37,8 @@ func (g *Group) Join(ctx context.Context, id string, data []byte) (*Member, erro
 	return &Member{p}, nil
 }
 
-// Update changes the member's data in the background.
+// Update changes the member's data in the background. If the data is too large for the servers, the
+// member keeps its old data, and [Options.Logger] gets the error.
 func (m *Member) Update(data []byte) { m.p.update(data) }
 
 // Leave ends the membership.
@@ -48,15 +50,13 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
 		return nil, fmt.Errorf("members of %s: %w", g.dir, err)
 	}
-	members := map[string][]byte{}
-	for _, id := range names {
-		n, err := g.c.get(ctx, path.Join(g.dir, id))
-		switch {
-		case err == nil:
-			members[id] = n.data
-		case !errors.Is(err, zk.ErrNoNode):
-			return nil, fmt.Errorf("members of %s: %w", g.dir, err)
-		}
+	nodes, err := g.c.getAll(ctx, g.dir, names)
+	if err != nil {
+		return nil, fmt.Errorf("members of %s: %w", g.dir, err)
+	}
+	members := make(map[string][]byte, len(nodes))
+	for _, n := range nodes {
+		members[path.Base(n.Path)] = n.Data
 	}
 	return members, nil
 }
@@ -64,33 +64,34 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 // Watch calls f with the members, and again whenever they change. It returns when ctx ends or the
 // server rejects a request.
 func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) error {
-	changed := make(chan struct{}, 1)
-	members := NewChildrenCache(g.c, g.dir, func(Change) {
-		select {
-		case changed <- struct{}{}:
+	members := map[string][]byte{}
+	latest := make(chan map[string][]byte, 1)
+	update := func(changes []Change) {
+		for _, c := range changes {
+			members[path.Base(c.Node.Path)] = c.Node.Data
+			if c.Type == Removed {
+				delete(members, path.Base(c.Node.Path))
+			}
+		}
+		select { // f has not kept up
+		case <-latest:
 		default:
 		}
-	})
-	defer members.Close()
-	if err := members.Ready(ctx); err != nil {
+		latest <- maps.Clone(members)
+	}
+	cache := newCache(g.c, g.dir, cacheOptions{depth: 1, onComplete: update})
+	defer cache.Close()
+	if err := cache.Ready(ctx); err != nil {
 		return fmt.Errorf("members of %s: %w", g.dir, err)
 	}
 	for {
-		select { // the copy already contains these changes
-		case <-changed:
-		default:
-		}
-		f(byName(members.Children()))
-		if err := g.c.await(ctx, changed); err != nil {
-			return err
+		select {
+		case m := <-latest:
+			f(m)
+		case <-ctx.Done():
+			return g.c.contextError(ctx)
+		case <-g.c.done:
+			return g.c.closeErr
 		}
 	}
-}
-
-func byName(nodes []Node) map[string][]byte {
-	m := make(map[string][]byte, len(nodes))
-	for _, n := range nodes {
-		m[path.Base(n.Path)] = n.Data
-	}
-	return m
 }

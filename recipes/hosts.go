@@ -5,12 +5,26 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"time"
 )
 
 // lookupTimeout is the timeout for resolving all names.
 const lookupTimeout = 3 * time.Second
+
+// checkAddresses refuses a chroot, which go-zookeeper would ignore. It removes the chroot "/".
+func checkAddresses(servers []string) (addresses []string, err error) {
+	for _, s := range servers {
+		address, chroot, _ := strings.Cut(s, "/")
+		if chroot != "" {
+			return nil, fmt.Errorf("connect to %q: a chroot is not supported: write %q, and begin "+
+				"the path of each recipe with %q", s, address, "/"+chroot)
+		}
+		addresses = append(addresses, address)
+	}
+	return addresses, nil
+}
 
 // hosts is a zk.HostProvider that tries the servers in random order. After all have failed, it
 // resolves their names again, so that it finds servers whose address has changed.

@@ -51,3 +51,13 @@ func TestHosts(t *testing.T) {
 	assert.Error(t, h.Init([]string{"a:1"}), "no address, and no error")
 	assert.Error(t, h.Init([]string{"a"}), "no port, and no error")
 }
+
+func TestChroot(t *testing.T) {
+	for _, last := range []string{"b:2181/app/x", "b/app/x", "[::1]:2181/app/x"} {
+		_, err := Connect([]string{"a:2181", last}, Options{})
+		assert.ErrorContains(t, err, `begin the path of each recipe with "/app/x"`)
+	}
+	addresses, err := checkAddresses([]string{"a:1", "b:2/"})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"a:1", "b:2"}, addresses)
+}

@@ -10,7 +10,7 @@ type NodeCache struct{ *cache }
 // NewNodeCache returns a cache of the node at path. One goroutine calls the functions with every
 // change. They must not close the cache.
 func NewNodeCache(c *Client, path string, onChange ...func(Change)) *NodeCache {
-	return &NodeCache{newCache(c, path, 0, onChange)}
+	return &NodeCache{newCache(c, path, cacheOptions{onChange: onChange})}
 }
 
 // Node returns the node, if the cache has it.

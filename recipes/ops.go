@@ -56,7 +56,7 @@ func callWithCleanup[T any](
 		return zero, c.contextError(ctx)
 	}
 	if c.isClosed() {
-		return zero, ErrClosed
+		return zero, c.closeErr
 	}
 	answer := make(chan result) // unbuffered: either the caller or cleanup gets the result
 	returned := make(chan struct{})
@@ -67,7 +67,10 @@ func callWithCleanup[T any](
 		case <-c.authenticated:
 		case <-c.done:
 		}
-		v, err := f(c.conn)
+		v, err := zero, zk.ErrConnectionClosed
+		if !c.isClosed() { // perhaps because the credentials were rejected
+			v, err = f(c.conn)
+		}
 		select {
 		case answer <- result{v, err}:
 		case <-returned:
@@ -80,13 +83,13 @@ func callWithCleanup[T any](
 	select {
 	case r := <-answer:
 		if transient(r.err) && c.isClosed() {
-			return zero, ErrClosed
+			return zero, c.closeErr
 		}
 		return r.v, r.err
 	case <-ctx.Done():
 		return zero, c.contextError(ctx)
 	case <-c.connClosed:
-		return zero, ErrClosed
+		return zero, c.closeErr
 	}
 }
 
@@ -144,7 +147,8 @@ func (c *Client) exists(ctx context.Context, p string) (*zk.Stat, error) {
 }
 
 func (c *Client) children(ctx context.Context, p string) ([]string, error) {
-	return retry(ctx, c, readChildren(p))
+	l, err := retry(ctx, c, readListing(p))
+	return l.names, err
 }
 
 // sync makes later reads see all earlier writes, no matter which server has processed them.
@@ -155,9 +159,7 @@ func (c *Client) sync(ctx context.Context, p string) error {
 
 // create sends one request to create a node. After a transient error, the node may exist.
 func (c *Client) create(ctx context.Context, p string, data []byte, flags int32) (string, error) {
-	return call(ctx, c, func(conn *zk.Conn) (string, error) {
-		return conn.Create(p, data, flags, c.acl)
-	})
+	return call(ctx, c, func(*zk.Conn) (string, error) { return c.sendCreate(p, data, flags) })
 }
 
 // multi sends one transaction. After a transient error, it may have been executed.
@@ -224,8 +226,8 @@ func (c *Client) removeFailedAttempt(ctx context.Context, p string, err error) {
 
 // ensure creates a persistent node and its missing ancestors.
 func (c *Client) ensure(ctx context.Context, p string) error {
-	return c.ensureWith(ctx, p, func(conn *zk.Conn, p string) (string, error) {
-		return conn.Create(p, nil, zk.FlagPersistent, c.acl)
+	return c.ensureWith(ctx, p, func(_ *zk.Conn, p string) (string, error) {
+		return c.sendCreate(p, nil, zk.FlagPersistent)
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,12 +71,17 @@ type queue struct {
 
 	mu          sync.Mutex
 	sessionNode sessionNode
-	cachedNames []string // if fifo: items that were free at the last listing, the next first
+	backlog     backlog
 }
 
-// maxCachedNames is the number of items to cache from a listing, so that not every call has to list
-// them all.
-const maxCachedNames = 100
+const (
+	// maxMisses is the number of items in a row that a consumer may lose to others, before it
+	// revises its backlog.
+	maxMisses = 4
+	// A watch on a queue costs a list of all items. A consumer polls instead, if the next item is
+	// due in less than pollPerItem times their number.
+	pollInterval, pollPerItem = 100 * time.Millisecond, time.Millisecond
+)
 
 // sessionNode is an ephemeral node of a certain session. A transaction checks that it exists, to be
 // sure that it runs in that session. Without the check, go-zookeeper could send a request that was
@@ -116,8 +120,8 @@ func (q *queue) put(ctx context.Context, prefix string, data []byte) error {
 	}
 	prefix = path.Join(q.entries, prefix)
 	for {
-		created, err := retry(ctx, q.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(prefix, data, zk.FlagSequence, q.c.acl)
+		created, err := retry(ctx, q.c, func(*zk.Conn) (string, error) {
+			return q.c.sendCreate(prefix, data, zk.FlagSequence)
 		})
 		// An item past the end stays, because a consumer may already have it.
 		seq, err := parseCreated(prefix, created, q.c.explainRefusal(ctx, q.entries, err))
@@ -248,99 +252,43 @@ func (e queueEvents) wait(ctx, lease context.Context, c *Client) (lost bool, err
 // tryTake takes the first free item. If there is none, it returns nil, and with watch also the
 // events to wait for.
 func (q *queue) tryTake(ctx context.Context, watch bool) (*Item, queueEvents, error) {
-	if name, ok := q.nextCachedName(); ok {
-		if item, err := q.take(ctx, name); item != nil || err != nil {
-			return item, queueEvents{}, err
+	for misses := 0; ; misses++ {
+		var name string
+		var events queueEvents
+		isPolling := false
+		if misses%maxMisses != 0 || q.reviseBacklog(ctx) {
+			q.withBacklog(func(b *backlog) {
+				name, events.at = b.claim(q.ready)
+				isPolling = time.Until(events.at) < time.Duration(len(b.free))*pollPerItem
+			})
 		}
-		q.cacheNames(nil) // other clients take items too: list them again
-	}
-	for {
-		names, n, err := q.listUnlocked(ctx, watch)
+		if isEarly := !events.at.IsZero(); isEarly && (isPolling || !watch) {
+			events.at = time.Now().Add(min(time.Until(events.at), pollInterval))
+			return nil, events, nil
+		}
+		if name == "" {
+			var err error
+			if name, events, err = q.claimFromListing(ctx, watch); err != nil {
+				return nil, events, fmt.Errorf("take from %s: %w", q.entries, err)
+			}
+		}
+		if name == "" {
+			return nil, events, nil
+		}
+		item, err := q.take(ctx, name)
+		if item != nil {
+			return item, events, nil
+		}
+		q.withBacklog(func(b *backlog) {
+			b.disown(name)
+			if errors.Is(err, errItems) || errors.Is(err, zk.ErrNoAuth) {
+				b.forget(name) // a bad item must not block the others
+			}
+		})
 		if err != nil {
-			return nil, n, fmt.Errorf("take from %s: %w", q.entries, err)
-		}
-		stale := false
-		for i, name := range names {
-			if q.ready != nil {
-				if at := q.ready(name); time.Until(at) > 0 {
-					n.at = at
-					break // the items after it are due later
-				}
-			}
-			item, err := q.take(ctx, name)
-			if item != nil || err != nil {
-				q.cacheNames(names[i+1:])
-				return item, n, err
-			}
-			// Another client was faster. Its change may have come before the watch was set, so list
-			// again.
-			stale = true
-		}
-		if !stale {
-			return nil, n, nil
+			return nil, events, err
 		}
 	}
-}
-
-// nextCachedName returns the next cached name.
-func (q *queue) nextCachedName() (string, bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if len(q.cachedNames) == 0 {
-		return "", false
-	}
-	name := q.cachedNames[0]
-	q.cachedNames = q.cachedNames[1:]
-	return name, true
-}
-
-// cacheNames stores the first of the given items for the next calls.
-func (q *queue) cacheNames(names []string) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.fifo {
-		q.cachedNames = slices.Clone(names[:min(len(names), maxCachedNames)])
-	}
-}
-
-// listUnlocked returns the items that no client has taken, in order.
-func (q *queue) listUnlocked(ctx context.Context, watch bool) ([]string, queueEvents, error) {
-	list := func(dir string) ([]string, <-chan struct{}, error) {
-		for {
-			if !watch {
-				names, err := q.c.children(ctx, dir)
-				if !errors.Is(err, zk.ErrNoNode) {
-					return names, nil, err
-				}
-			} else if w, err := q.c.watchChildren(ctx, dir); err == nil {
-				return w.value, w.triggered, nil
-			} else if !errors.Is(err, zk.ErrNoNode) {
-				return nil, nil, err
-			}
-			if err := q.c.ensure(ctx, dir); err != nil {
-				return nil, nil, err
-			}
-		}
-	}
-	var n queueEvents
-	var err error
-	var names, locked []string
-	names, n.entries, err = list(q.entries)
-	if err != nil || len(names) == 0 {
-		return nil, n, err
-	}
-	if locked, n.locks, err = list(q.locks); err != nil {
-		return nil, n, err
-	}
-	taken := map[string]bool{}
-	for _, l := range locked {
-		taken[l] = true
-	}
-	names = slices.DeleteFunc(names, func(s string) bool {
-		return taken[s] || !strings.HasPrefix(s, q.prefix)
-	})
-	slices.SortFunc(names, q.compare)
-	return names, n, nil
 }
 
 // take locks an item and reads it. It returns nil if the item is gone or another client has it.
@@ -353,6 +301,7 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 		}
 		unlock := sync.OnceValue(func() error { return q.unlock(lock, id, t) })
 		release := func([]zk.MultiResponse, error) { _ = unlock() }
+		read := readAhead(func() (node, error) { return q.c.get(ctx, path.Join(q.entries, name)) })
 		results, err := callWithCleanup(ctx, q.c, func(conn *zk.Conn) ([]zk.MultiResponse, error) {
 			return conn.Multi(
 				&zk.CheckVersionRequest{Path: t.path, Version: -1},
@@ -385,15 +334,15 @@ func (q *queue) take(ctx context.Context, name string) (*Item, error) {
 		case err != nil:
 			return nil, err
 		}
-		return q.readItem(ctx, name, t, unlock)
+		return q.readItem(ctx, name, read, t, unlock)
 	}
 }
 
 // readItem reads an item that this client has locked. It returns nil if the item is gone after all.
 func (q *queue) readItem(
-	ctx context.Context, name string, t sessionNode, unlock func() error,
+	ctx context.Context, name string, read func() (node, error), t sessionNode, unlock func() error,
 ) (*Item, error) {
-	n, err := q.c.get(ctx, path.Join(q.entries, name))
+	n, err := read()
 	if err == nil && t.session.ctx.Err() != nil {
 		err = zk.ErrNoNode // the lock may be lost
 	}
@@ -425,7 +374,10 @@ func (q *queue) readItem(
 			q.c.spawn(func() { _ = item.release() }) // in case the session continues
 		}
 	})
-	context.AfterFunc(item.ctx, func() { stop() }) // otherwise the session keeps the item in memory
+	context.AfterFunc(item.ctx, func() {
+		stop() // otherwise the session keeps the item in memory
+		q.withBacklog(func(b *backlog) { b.disown(name) })
+	})
 	return item, nil
 }
 
@@ -442,6 +394,7 @@ func (i *Item) Ack(ctx context.Context) error {
 		_, err := call(ctx, i.q.c, i.sendAck)
 		switch {
 		case err == nil:
+			i.q.withBacklog(func(b *backlog) { b.forget(i.name); b.deleted++ })
 			i.cancel(ErrReleased)
 			return nil
 		case transient(err):
@@ -490,6 +443,7 @@ func (i *Item) release() error {
 		return err
 	}
 	i.idle <- struct{}{}
+	defer i.q.withBacklog(func(b *backlog) { b.putBack(i.name) })
 	return i.unlock()
 }
 
@@ -497,10 +451,9 @@ func (i *Item) release() error {
 // happens in the background.
 func (i *Item) Return(ctx context.Context) error {
 	i.cancel(ErrReleased)
-	i.q.cacheNames(nil) // the cached items come after this one
 	result := make(chan error, 1)
 	if !i.q.c.spawn(func() { result <- i.release() }) {
-		return ErrClosed
+		return i.q.c.closeErr
 	}
 	select {
 	case err := <-result:

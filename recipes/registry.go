@@ -156,7 +156,7 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 		reg.runHealthChecks(running, h, data)
 	}) {
 		stop()
-		return nil, ErrClosed
+		return nil, r.c.closeErr
 	}
 	return reg, nil
 }
@@ -213,7 +213,7 @@ func (reg *Registration) Unregister(ctx context.Context) error {
 	reg.stop()
 	result := make(chan error, 1)
 	if !reg.r.c.spawn(func() { result <- reg.removeNode(context.WithoutCancel(ctx)) }) {
-		return ErrClosed
+		return reg.r.c.closeErr
 	}
 	select {
 	case err := <-result:

@@ -81,59 +81,59 @@ func (s *Semaphore) acquire(ctx context.Context, try bool) (*Lease, error) {
 // until a lease is free, and then creates the node. If the mutex is lost meanwhile, take deletes
 // the node, because another client may be counting.
 func (s *Semaphore) take(ctx context.Context, mutexLease *Lease, try bool) (contender, error) {
+	list := func() (watched[[]string], error) { return s.c.watchChildren(ctx, s.leases.dir) }
 	if s.o.Layout == Kazoo {
 		if err := s.checkLimit(ctx); err != nil {
 			return contender{}, err
 		}
-		if err := s.awaitCapacity(ctx, mutexLease, try, s.max-1); err != nil {
+		if _, err := s.awaitCapacity(ctx, mutexLease, try, s.max-1, list); err != nil {
 			return contender{}, err
 		}
 		return s.createKazooLease(ctx, mutexLease)
 	}
-	p, err := s.leases.enqueue(ctx)
+	first := list
+	p, err := s.leases.enqueue(ctx, func() { first = readAhead(list) })
 	if err != nil {
 		return contender{}, err
 	}
-	if err := s.awaitCapacity(ctx, mutexLease, try, s.max); err != nil {
-		s.c.removeFailedAttempt(ctx, p.path(), err)
-		return contender{}, err
+	leases, err := s.awaitCapacity(ctx, mutexLease, try, s.max, first)
+	if err == nil && !slices.Contains(leases, p.name) {
+		err = ErrLost
 	}
-	if stat, err := s.c.exists(ctx, p.path()); err != nil || stat == nil {
-		s.c.removeAsync(p.path())
-		if err == nil {
-			err = ErrLost
-		}
+	if err != nil {
+		s.c.removeFailedAttempt(ctx, p.path(), err)
 		return contender{}, err
 	}
 	return p, nil
 }
 
-// awaitCapacity waits until there are at most limit leases.
+// awaitCapacity waits until there are at most limit leases, and returns them. It gets their first
+// list from first.
 func (s *Semaphore) awaitCapacity(
 	ctx context.Context, mutexLease *Lease, try bool, limit int,
-) error {
-	for {
-		w, err := s.c.watchChildren(ctx, s.leases.dir)
+	first func() (watched[[]string], error),
+) ([]string, error) {
+	for w, err := first(); ; w, err = s.c.watchChildren(ctx, s.leases.dir) {
 		if errors.Is(err, zk.ErrNoNode) {
-			return ErrLost
+			return nil, ErrLost
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		switch {
 		case mutexLease.Context().Err() != nil:
-			return ErrLost
+			return nil, ErrLost
 		case len(w.value) <= limit:
-			return nil
+			return w.value, nil
 		case try:
-			return ErrNotAcquired
+			return nil, ErrNotAcquired
 		}
 		select {
 		case <-w.triggered:
 		case <-mutexLease.Context().Done():
-			return ErrLost
+			return nil, ErrLost
 		case <-ctx.Done():
-			return s.c.contextError(ctx)
+			return nil, s.c.contextError(ctx)
 		}
 	}
 }
@@ -170,7 +170,10 @@ func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (co
 		Flags: zk.FlagEphemeral,
 	}
 	create := func(conn *zk.Conn) ([]zk.MultiResponse, error) {
-		return conn.Multi(mutexLease.Check(), request)
+		const overhead = 35 // three headers, and the length and version of the check
+		size := overhead + len(mutexLease.Path()) + s.c.createSize(request.Path, request.Data)
+		results, err := conn.Multi(mutexLease.Check(), request)
+		return results, s.c.explainSize(err, request.Data, size)
 	}
 	discard := func([]zk.MultiResponse, error) { s.c.removeAsync(c.path()) }
 	for {
@@ -204,15 +207,11 @@ func (s *Semaphore) Holders(ctx context.Context) ([]string, error) {
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
 		return nil, err
 	}
+	slices.Sort(names)
+	nodes, err := s.c.getAll(ctx, s.leases.dir, names)
 	var ids []string
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		n, err := s.c.get(ctx, path.Join(s.leases.dir, name))
-		switch {
-		case err == nil:
-			ids = append(ids, string(n.data))
-		case !errors.Is(err, zk.ErrNoNode):
-			return nil, err
-		}
+	for _, n := range nodes {
+		ids = append(ids, string(n.Data))
 	}
-	return ids, nil
+	return ids, err
 }

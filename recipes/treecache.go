@@ -5,15 +5,15 @@ import "path"
 // TreeCache keeps a copy of a node and everything below it. The guarantees of [NodeCache] hold for
 // each node, but two nodes may be copies from different moments.
 //
-// Each node needs two watches on the server, and two round trips for the first read, because
-// go-zookeeper does not support the persistent recursive watches of ZooKeeper 3.6.
+// Each node needs two watches on the server, because go-zookeeper does not support the persistent
+// recursive watches of ZooKeeper 3.6. The nodes of each level are read concurrently.
 type TreeCache struct{ *cache }
 
 // NewTreeCache returns a cache of a tree, whose root need not exist. One goroutine calls the
 // functions with every change. Parents are added before their children and removed after them. The
 // functions must not close the cache.
 func NewTreeCache(c *Client, root string, onChange ...func(Change)) *TreeCache {
-	return &TreeCache{newCache(c, root, -1, onChange)}
+	return &TreeCache{newCache(c, root, cacheOptions{depth: -1, onChange: onChange})}
 }
 
 // Node returns the node at an absolute path.

@@ -100,11 +100,13 @@ func (q *waitQueue) contenders(ctx context.Context) ([]contender, error) {
 // instead of waiting.
 func (q *waitQueue) acquire(ctx context.Context, try bool) (contender, error) {
 	for {
-		p, err := q.enqueue(ctx)
+		list := func() ([]contender, error) { return q.contenders(ctx) }
+		first := list
+		p, err := q.enqueue(ctx, func() { first = readAhead(list) })
 		if err != nil {
 			return contender{}, err
 		}
-		err = q.wait(ctx, p, try)
+		err = q.wait(ctx, p, try, first)
 		if err == nil {
 			return p, nil
 		}
@@ -124,8 +126,9 @@ func (q *waitQueue) namePrefix() string {
 }
 
 // enqueue creates a node at the end of the queue. It creates exactly one, even if the connection is
-// lost.
-func (q *waitQueue) enqueue(ctx context.Context) (contender, error) {
+// lost. It calls onCreated a round trip before it returns the node, so that the caller can read
+// ahead.
+func (q *waitQueue) enqueue(ctx context.Context, onCreated func()) (contender, error) {
 	for {
 		s, err := q.c.session(ctx)
 		if err != nil {
@@ -148,6 +151,7 @@ func (q *waitQueue) enqueue(ctx context.Context) (contender, error) {
 			q.c.removeFailedAttempt(ctx, p.path(), errSequenceEnd)
 			return contender{}, errSequenceEnd
 		}
+		onCreated()
 		stat, err := q.c.exists(ctx, p.path())
 		if err != nil {
 			q.c.removeAsync(p.path())
@@ -185,9 +189,9 @@ func (q *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 		}
 	}
 	for {
-		created, err := callWithCleanup(ctx, q.c, func(conn *zk.Conn) (string, error) {
+		created, err := callWithCleanup(ctx, q.c, func(*zk.Conn) (string, error) {
 			name := path.Join(q.dir, prefix+q.marker)
-			return conn.Create(name, q.data, zk.FlagEphemeralSequential, q.c.acl)
+			return q.c.sendCreate(name, q.data, zk.FlagEphemeralSequential)
 		}, discard)
 		switch {
 		case err == nil:
@@ -242,9 +246,11 @@ func (q *waitQueue) findLostNode(ctx context.Context, prefix string, discard boo
 }
 
 // wait waits for the node's turn. It returns ErrLost if the node or its session is gone first.
-func (q *waitQueue) wait(ctx context.Context, c contender, try bool) error {
-	for {
-		contenders, err := q.contenders(ctx)
+// It gets the first list of the contenders from first.
+func (q *waitQueue) wait(
+	ctx context.Context, c contender, try bool, first func() ([]contender, error),
+) error {
+	for contenders, err := first(); ; contenders, err = q.contenders(ctx) {
 		if err != nil {
 			return err
 		}

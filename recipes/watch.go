@@ -46,7 +46,13 @@ func (c *Client) watchExists(ctx context.Context, p string) (watched[*zk.Stat], 
 
 // watchChildren reads and watches the children of an existing node.
 func (c *Client) watchChildren(ctx context.Context, p string) (watched[[]string], error) {
-	return readWithSharedWatch(ctx, c, watchKey{childWatch, p}, readChildren(p), readChildrenW(p))
+	w, err := c.watchListing(ctx, p)
+	return watched[[]string]{w.value.names, w.watch}, err
+}
+
+// watchListing is watchChildren with the node's stat.
+func (c *Client) watchListing(ctx context.Context, p string) (watched[listing], error) {
+	return readWithSharedWatch(ctx, c, watchKey{childWatch, p}, readListing(p), readListingW(p))
 }
 
 // readWithSharedWatch reads a value and sets a watch, unless there already is one for the key.
@@ -134,17 +140,23 @@ func readStatW(p string) func(*zk.Conn) (*zk.Stat, <-chan zk.Event, error) {
 	}
 }
 
-func readChildren(p string) func(*zk.Conn) ([]string, error) {
-	return func(conn *zk.Conn) ([]string, error) {
-		names, _, err := conn.Children(p)
-		return names, err
+// listing has the children of a node.
+type listing struct {
+	names []string
+	stat  *zk.Stat
+}
+
+func readListing(p string) func(*zk.Conn) (listing, error) {
+	return func(conn *zk.Conn) (listing, error) {
+		names, stat, err := conn.Children(p)
+		return listing{names, stat}, err
 	}
 }
 
-func readChildrenW(p string) func(*zk.Conn) ([]string, <-chan zk.Event, error) {
-	return func(conn *zk.Conn) ([]string, <-chan zk.Event, error) {
-		names, _, event, err := conn.ChildrenW(p)
-		return names, event, err
+func readListingW(p string) func(*zk.Conn) (listing, <-chan zk.Event, error) {
+	return func(conn *zk.Conn) (listing, <-chan zk.Event, error) {
+		names, stat, event, err := conn.ChildrenW(p)
+		return listing{names, stat}, event, err
 	}
 }
 

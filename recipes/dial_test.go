@@ -1,0 +1,274 @@
+package recipes
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/must"
+	"zebu/proto"
+)
+
+// These tests run in virtual time, against scripted servers.
+
+const scriptedTimeout = 12 * time.Second
+
+// scripted is the server's end of a connection. A failed read or write shows in the next read.
+type scripted struct {
+	net.Conn
+	n             int   // of the connection, from 0
+	zxid, session int64 // from the connect request
+}
+
+func (s *scripted) read() []byte {
+	var size uint32
+	if binary.Read(s, binary.BigEndian, &size) != nil {
+		return nil
+	}
+	b := make([]byte, size)
+	if _, err := io.ReadFull(s, b); err != nil {
+		return nil
+	}
+	return b
+}
+
+func (s *scripted) write(fields ...any) {
+	var b []byte
+	for _, f := range fields {
+		b, _ = binary.Append(b, binary.BigEndian, f)
+	}
+	_, _ = s.Write(proto.AppendBuf(nil, b))
+}
+
+func (s *scripted) grant(session int64) {
+	s.write(int32(0), int32(scriptedTimeout.Milliseconds()), session, int32(16), [16]byte{})
+}
+
+// respond responds to one request with an empty stat. It returns false if there is no request.
+func (s *scripted) respond(code int32) bool {
+	request := s.read()
+	if request != nil {
+		s.write(request[:4], int64(7), code, [68]byte{})
+	}
+	return request != nil
+}
+
+func (s *scripted) serve(session int64) {
+	for s.grant(session); s.respond(0); {
+	}
+}
+
+// connectScripted returns a client whose connections are served by script, after their connect
+// request. It also returns the number of connections.
+func connectScripted(t *testing.T, o Options, script func(*scripted)) (*Client, *atomic.Int64) {
+	var count atomic.Int64
+	o.SessionTimeout = scriptedTimeout
+	o.Dial = func(string, string, time.Duration) (net.Conn, error) {
+		if t.Context().Err() != nil {
+			return nil, net.ErrClosed
+		}
+		near, far := net.Pipe()
+		s := &scripted{Conn: far, n: int(count.Add(1) - 1)}
+		go func() {
+			defer far.Close()
+			if b := s.read(); b != nil {
+				s.zxid, s.session = int64(binary.BigEndian.Uint64(b[4:])), int64(binary.BigEndian.Uint64(b[16:]))
+				script(s)
+			}
+		}()
+		return near, nil
+	}
+	c := must.Get(Connect([]string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}, o))(t)
+	t.Cleanup(func() {
+		if c.isClosed() {
+			time.Sleep(time.Minute) // a second Close would wait for a mutex, which stops the clock
+		}
+		c.Close()
+		time.Sleep(time.Hour) // go-zookeeper's goroutines and the scripts end
+	})
+	return c, &count
+}
+
+func withinMinutes(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func inVirtualTime(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
+
+type stuckLogger struct{}
+
+func (stuckLogger) Printf(string, ...any) { time.Sleep(time.Minute) }
+
+func TestSessionEndsByOwnClock(t *testing.T) {
+	for _, holder := range []string{"idle", "writing", "receiving events", "logging"} {
+		inVirtualTime(t, holder, func(t *testing.T) {
+			var o Options
+			if holder == "logging" {
+				o.Logger = stuckLogger{}
+			}
+			c, _ := connectScripted(t, o, func(s *scripted) {
+				if s.n > 0 {
+					return
+				}
+				s.grant(1)
+				if holder != "writing" {
+					go func() { _, _ = io.Copy(io.Discard, s) }()
+				}
+				for range 60 {
+					time.Sleep(time.Second)
+					if holder == "receiving events" {
+						s.write(int32(-1), int64(-1), int32(0), int32(3), int32(3), int32(1), []byte("/"))
+					}
+				}
+			})
+			s, start := must.Get(c.session(t.Context()))(t), time.Now()
+			<-s.ctx.Done()
+			assert.Equal(t, scriptedTimeout*5/6, time.Since(start))
+		})
+	}
+}
+
+func TestBlockedWriteDoesNotCostTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connectScripted(t, Options{}, func(s *scripted) {
+			if s.n > 0 {
+				s.serve(1)
+				return
+			}
+			s.grant(1)
+			time.Sleep(time.Minute) // the first ping blocks
+		})
+		s := must.Get(c.session(t.Context()))(t)
+		time.Sleep(time.Minute)
+		assert.NoError(t, s.ctx.Err())
+	})
+}
+
+func TestLateResponseBeginsAnotherPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, count := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			for range 2 {
+				time.Sleep(scriptedTimeout * 11 / 24)
+				s.write(int32(-1), int64(-1), int32(0), int32(3), int32(3), int32(1), []byte("/"))
+			}
+			for s.respond(0) {
+			}
+		})
+		first := must.Get(c.session(t.Context()))(t)
+		<-first.ctx.Done()
+		assert.Equal(t, first.id, must.Get(c.session(withinMinutes(t)))(t).id)
+		assert.EqualValues(t, 1, count.Load(), "connections")
+	})
+}
+
+func TestWaitForConnectResponse(t *testing.T) {
+	for name, tt := range map[string]struct{ first, others, want time.Duration }{
+		"one frozen server": {10 * time.Minute, 0, scriptedTimeout / 3},
+		"only slow servers": {5 * time.Second, 5 * time.Second, scriptedTimeout/3 + 5*time.Second},
+	} {
+		inVirtualTime(t, name, func(t *testing.T) {
+			start := time.Now()
+			c, _ := connectScripted(t, Options{}, func(s *scripted) {
+				time.Sleep([]time.Duration{tt.first, tt.others}[min(s.n, 1)])
+				s.serve(1)
+			})
+			must.Get(c.session(withinMinutes(t)))(t)
+			assert.InDelta(t, tt.want, time.Since(start), float64(100*time.Millisecond))
+		})
+	}
+}
+
+func TestResetWhileCredentialsAreSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		c, _ := connectScripted(t, Options{Scheme: "digest", Auth: []byte("a:b")}, func(s *scripted) {
+			switch {
+			case s.n == 0:
+				s.grant(1)
+				s.respond(0)
+				time.Sleep(time.Millisecond)
+			case s.n <= 20:
+				s.grant(1)
+			default:
+				s.serve(1)
+			}
+		})
+		must.Get(c.exists(withinMinutes(t), "/"))(t)
+		assert.Greater(t, time.Since(start), time.Second, "the pauses between the connections")
+	})
+}
+
+func TestRejectedCredentials(t *testing.T) {
+	for name, accepted := range map[string]int{"at first": 0, "after a reconnect": 1} {
+		inVirtualTime(t, name, func(t *testing.T) {
+			c, _ := connectScripted(t, Options{Scheme: "token", Auth: []byte("secret")}, func(s *scripted) {
+				s.grant(1)
+				if s.n < accepted {
+					s.respond(0)
+					time.Sleep(time.Millisecond)
+				} else {
+					s.respond(codeAuthFailed)
+				}
+			})
+			for range 2 {
+				_, err := NewMutex(c, "/m", LockOptions{}).Lock(withinMinutes(t))
+				require.ErrorIs(t, err, zk.ErrAuthFailed)
+				assert.ErrorIs(t, err, ErrClosed)
+				assert.ErrorContains(t, err, `"token"`)
+				assert.NotContains(t, err.Error(), "secret")
+			}
+		})
+	}
+}
+
+func TestOtherRejectedCredentialsKeepTheClient(t *testing.T) {
+	t.Parallel()
+	c := clientWith(t, Options{Scheme: "digest", Auth: []byte("a:b")})
+	require.ErrorIs(t, c.Conn().AddAuth("unknown", []byte("a:b")), zk.ErrAuthFailed)
+	must.Get(c.exists(testContext(t), "/"))(t)
+}
+
+func TestServerWithOlderData(t *testing.T) {
+	for name, isWiped := range map[string]bool{"wiped": true, "lagging": false} {
+		inVirtualTime(t, name, func(t *testing.T) {
+			start := time.Now()
+			c, _ := connectScripted(t, Options{}, func(s *scripted) {
+				hasCaughtUp := !isWiped && time.Since(start) > time.Minute
+				switch {
+				case s.n == 0:
+					s.grant(1)
+					s.respond(0)
+				case s.zxid > 0 && !hasCaughtUp:
+				case !isWiped:
+					s.serve(1)
+				case s.session == 1:
+					s.grant(0)
+				default:
+					s.serve(2)
+				}
+			})
+			must.Get(c.exists(withinMinutes(t), "/"))(t)
+			must.Get(c.exists(withinMinutes(t), "/"))(t)
+			if isWiped {
+				assert.EqualValues(t, 2, c.Conn().SessionID())
+				assert.Less(t, time.Since(start), 2*scriptedTimeout)
+			} else {
+				assert.Greater(t, time.Since(start), time.Minute, "read from a server with older data")
+			}
+		})
+	}
+}
