@@ -6,6 +6,7 @@
 //	go run ./bench compare --quick                 the same with small sizes, as a smoke test
 //	go run ./bench ensemble                        ensembles of three servers
 //	go run ./bench latency                         single operations on members that are far apart
+//	go run ./bench recipes                         the Go recipes, beside Curator
 //	go run ./bench fleet                           large Dubbo and Kafka installations
 //	go run ./bench readers                         memory while slow clients read the same data
 //	go run ./bench release                         gets and sets, beside a released version
@@ -70,7 +71,7 @@ func main() {
 		backupCommand(), abuseCommand())
 	cmd.AddCommand(rangesCommand(), storeCommand(), hugeStoreCommand(), steadyCommand())
 	cmd.AddCommand(releaseCommand(), hugeRequestCommand(), fleetCommand(), readersCommand())
-	cmd.AddCommand(latencyCommand(), delayCommand())
+	cmd.AddCommand(latencyCommand(), delayCommand(), recipesCommand())
 	cmd.AddCommand(failoverCommands()...)
 	err := cmd.ExecuteContext(ctx)
 	peers.RemoveBuild()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"sync"
 
 	"github.com/go-zookeeper/zk"
@@ -19,13 +20,12 @@ type ephemeralNode struct {
 	done   chan struct{} // closed when the node is no longer maintained
 	stored *[]byte       // the data that run has last seen in the node; nil before its creation
 
-	mu        sync.Mutex
-	data      []byte
-	session   int64 // the last session that created the node
-	ready     chan struct{}
-	readyOnce sync.Once
-	err       error // why the node is no longer maintained
-	updated   chan struct{}
+	mu      sync.Mutex
+	data    []byte
+	session int64 // the last session that created the node
+	ready   chan struct{}
+	err     error // why the node is no longer maintained
+	updated chan struct{}
 }
 
 // keepNode starts to maintain a node. The node exists when ready is closed.
@@ -129,8 +129,7 @@ func (e *ephemeralNode) run(ctx context.Context) error {
 			}
 			continue
 		}
-		e.stored = &w.value.data
-		e.readyOnce.Do(func() { close(e.ready) })
+		e.setStored(w.value.data)
 		select {
 		case <-w.triggered:
 		case <-e.updated:
@@ -160,6 +159,9 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 		switch {
 		case err == nil:
 			e.setOwner(s)
+			if slices.Equal(e.c.acl, zk.WorldACL(zk.PermAll)) { // otherwise the watch may be refused
+				e.setStored(data)
+			}
 			return nil
 		case transient(err):
 			e.setOwner(s) // the node may exist
@@ -204,6 +206,14 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 		}
 	}
 	return e.c.contextError(ctx)
+}
+
+// setStored records that the node exists with some data.
+func (e *ephemeralNode) setStored(data []byte) {
+	if e.stored == nil {
+		close(e.ready)
+	}
+	e.stored = &data
 }
 
 // dropUpdate returns to the stored data, so that the node outlasts an update that cannot be sent.
