@@ -41,6 +41,7 @@ measure readers
 measure hugerequest --only previous
 measure store
 measure fleet
+measure recipes
 
 if grep '^| [^|]* | – |' $copy/README.md || [ -n "$failed" ]; then
   echo "The results are incomplete, so bench is unchanged. Failed:${failed:- no command}" >&2

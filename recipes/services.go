@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 func joinHostPort(host string, port int) string {
@@ -98,7 +100,7 @@ func (i *Instance) readPayload() {
 		Weight   scalar  `json:"weight"`
 		Metadata scalars `json:"metadata"`
 	}
-	if json.Unmarshal(i.Payload, &p) != nil {
+	if i.Payload == nil || json.Unmarshal(i.Payload, &p) != nil {
 		return // the payload is not an object
 	}
 	i.Params = p.Metadata
@@ -119,6 +121,13 @@ func (i *Instance) readPayload() {
 type scalar string
 
 func (s *scalar) UnmarshalJSON(data []byte) error {
+	// Most values need no second decoder.
+	isPlainString := data[0] == '"' && !bytes.Contains(data, []byte(`\`)) && utf8.Valid(data)
+	isSmallInteger := len(data) < 16 && len(bytes.TrimLeft(data, "0123456789")) == 0
+	if isPlainString || isSmallInteger {
+		*s = scalar(bytes.Trim(data, `"`))
+		return nil
+	}
 	var v any
 	err := json.Unmarshal(data, &v)
 	text, _ := formatScalar(v)
