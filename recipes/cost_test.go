@@ -219,6 +219,7 @@ func TestConcurrentConsumers(t *testing.T) {
 	t.Parallel()
 	const n = 100
 	ctx, cancel := context.WithCancelCause(testContext(t))
+	defer cancel(nil)
 	dir := uniquePath(t)
 	fill(t, client(t), dir, n, encodeItems(nil), numbered("queue-100000005"))
 	var taken, acknowledged atomic.Int64
