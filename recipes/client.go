@@ -92,7 +92,7 @@ type Client struct {
 
 // session is a period during which this client can rely on its ZooKeeper session. If no server
 // responds for too long, the period ends. If the ZooKeeper session still exists, a new period
-// begins with the next response.
+// begins with the next timely response.
 type session struct {
 	id     int64
 	ctx    context.Context // ends with the cause ErrLost
@@ -274,22 +274,25 @@ func (c *Client) handleEvent(e zk.Event) {
 	}
 }
 
-// renewSession is called with each response. The period's timer always runs, so that its end does
-// not depend on go-zookeeper noticing a failure. The caller holds c.mu.
-func (c *Client) renewSession() {
-	now, limit := time.Now(), c.granted.timeout*5/6
+// renewSession is called for each response, with the time at which its request was sent. The
+// response itself may have been queued for any time. The period's timer always runs, so that its
+// end does not depend on go-zookeeper noticing a failure. The caller holds c.mu.
+func (c *Client) renewSession(sent time.Time) {
+	now, until := time.Now(), sent.Add(c.granted.timeout*5/6)
 	if s := c.current; s != nil && s.id == c.granted.id && now.Before(s.until) {
-		s.until = now.Add(limit)
-		s.timer.Reset(limit)
+		if until.After(s.until) {
+			s.until = until
+			s.timer.Reset(until.Sub(now))
+		}
 		return
 	}
 	c.loseSession()
-	if c.closed {
+	if c.closed || !until.After(now) {
 		return
 	}
-	s := &session{id: c.granted.id, until: now.Add(limit)}
+	s := &session{id: c.granted.id, until: until}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	s.timer = time.AfterFunc(limit, func() {
+	s.timer = time.AfterFunc(until.Sub(now), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.current == s && !time.Now().Before(s.until) {

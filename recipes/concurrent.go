@@ -5,13 +5,17 @@ import (
 	"errors"
 	"path"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 )
 
-// maxReads limits the reads that one call has in flight. Each needs a goroutine.
-const maxReads = 4096
+// The sizes of batches of reads. Each read needs a goroutine.
+const (
+	firstReads = 32
+	maxReads   = 4096
+	maxGrowth  = 16 // from one batch to the next
+)
 
 // outcome is the response to a read.
 type outcome[T any] struct {
@@ -19,30 +23,29 @@ type outcome[T any] struct {
 	err   error
 }
 
-// readAll calls read concurrently for each item, and repeats it until there is a response. It
-// returns the outcomes in the order of the items. It fails only if ctx or the client ends.
+// readAll calls read for each item, in concurrent batches, and repeats it until there is a
+// response. It returns the outcomes in the order of the items. It fails only if ctx or the client
+// ends.
 func readAll[I, T any](
 	ctx context.Context, c *Client, items []I, read func(*zk.Conn, I) (T, error),
 ) ([]outcome[T], error) {
 	return call(ctx, c, func(conn *zk.Conn) ([]outcome[T], error) {
 		outcomes := make([]outcome[T], len(items))
-		var started atomic.Int64
-		work := func() {
-			for i := int(started.Add(1)) - 1; i < len(items); i = int(started.Add(1)) - 1 {
-				o := &outcomes[i]
-				for again := true; again; again = transient(o.err) {
-					if ctx.Err() != nil || c.isClosed() {
-						return
+		isRunning := func() bool { return ctx.Err() == nil && !c.isClosed() }
+		for next, size := 0, firstReads; next < len(items) && isRunning(); {
+			start := time.Now()
+			var batch sync.WaitGroup
+			for end := min(next+size, len(items)); next < end; next++ {
+				o, item := &outcomes[next], items[next]
+				batch.Go(func() {
+					for again := true; again && isRunning(); again = transient(o.err) {
+						o.value, o.err = read(conn, item)
 					}
-					o.value, o.err = read(conn, items[i])
-				}
+				})
 			}
+			batch.Wait()
+			size = c.nextBatchSize(size, time.Since(start))
 		}
-		var workers sync.WaitGroup
-		for range min(len(items), maxReads) {
-			workers.Go(work)
-		}
-		workers.Wait()
 		switch {
 		case c.isClosed():
 			return nil, c.closeErr
@@ -51,6 +54,15 @@ func readAll[I, T any](
 		}
 		return outcomes, nil
 	})
+}
+
+// nextBatchSize returns how many reads take a quarter of the session timeout, judging by the last
+// batch. Pings wait behind a batch, so a long one would end the client's leases.
+func (c *Client) nextBatchSize(last int, took time.Duration) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fitting := time.Duration(last) * c.granted.timeout / 4 / max(took, 1)
+	return max(1, int(min(fitting, time.Duration(min(last*maxGrowth, maxReads)))))
 }
 
 // getAll reads children of dir, in the order of their names. It leaves out those that are gone.

@@ -57,7 +57,7 @@ func (c *batchingConn) Write(b []byte) (int, error) {
 
 func TestReadsAreConcurrent(t *testing.T) {
 	t.Parallel()
-	const n = 50
+	const n = firstReads / 2 // a tree has two reads per node
 	ctx, base := testContext(t), uniquePath(t)
 	dir := base + "/leases"
 	fill(t, client(t), dir, n, []byte("{}"), numbered("x-latch-"))

@@ -8,14 +8,17 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-zookeeper/zk"
 )
 
-// The operations and error codes that a connection looks for.
+// The xids, operations and error codes that a connection looks for.
 const (
+	xidEvent = -1
+
 	opSetAuth    = 100
 	opSetWatches = 101 // its request begins with the last zxid seen
 
@@ -56,18 +59,19 @@ func (d *dialer) dial(network, address string, timeout time.Duration) (net.Conn,
 	share := c.granted.timeout * time.Duration(min(d.timeouts+1, servers)) / time.Duration(servers)
 	mayHaveExpired := !d.refusedSince.IsZero() && time.Since(d.refusedSince) > c.granted.timeout*3/2
 	return &trackedConn{
-		Conn:      conn,
-		dialer:    d,
-		in:        bufio.NewReaderSize(conn, 32<<10),
-		lastZxid:  c.lastZxid,
-		connectBy: time.Now().Add(max(share, timeout)),
-		isProbe:   mayHaveExpired && c.lastZxid != 0,
+		Conn:       conn,
+		dialer:     d,
+		in:         bufio.NewReaderSize(conn, 32<<10),
+		lastZxid:   c.lastZxid,
+		connectBy:  time.Now().Add(max(share, timeout)),
+		unanswered: sendTimes{byXid: map[int32][]time.Time{}},
+		isProbe:    mayHaveExpired && c.lastZxid != 0,
 	}, nil
 }
 
 // trackedConn is a connection that decodes the frames from a server. That gives two facts that
-// go-zookeeper does not offer: the session timeout that the server has granted, and the time of its
-// last response. It also corrects errors of go-zookeeper 1.0.4.
+// go-zookeeper does not offer: the session timeout that the server has granted, and when the
+// answered requests were sent. It also corrects errors of go-zookeeper 1.0.4.
 type trackedConn struct {
 	net.Conn
 	*dialer
@@ -78,12 +82,40 @@ type trackedConn struct {
 	// lost its data refuses a client that has seen a later zxid, so a probe states none.
 	isProbe bool
 
-	hasWritten bool         // the connect request has been sent
-	authXid    atomic.Int32 // of the request with the credentials from the options
+	connectSent time.Time    // when the connect request was sent
+	unanswered  sendTimes    // of the later requests
+	authXid     atomic.Int32 // of the request with the credentials from the options
 
 	hasSession bool     // the connect response has arrived
 	head       [20]byte // length and first bytes of the current frame
 	got        int      // bytes of the current frame received so far, including the length
+}
+
+// sendTimes has the times at which requests were sent, by xid. All pings have the same xid.
+type sendTimes struct {
+	mu    sync.Mutex
+	byXid map[int32][]time.Time
+}
+
+func (s *sendTimes) add(xid int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byXid[xid] = append(s.byXid[xid], time.Now())
+}
+
+// take removes the oldest time of an xid. It returns zero if there is none.
+func (s *sendTimes) take(xid int32) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	times := s.byXid[xid]
+	delete(s.byXid, xid)
+	if len(times) == 0 {
+		return time.Time{}
+	}
+	if len(times) > 1 {
+		s.byXid[xid] = times[1:]
+	}
+	return times[0]
 }
 
 // SetReadDeadline implements [net.Conn]. go-zookeeper would wait for the connect response for more
@@ -122,9 +154,13 @@ func (c *trackedConn) Read(b []byte) (int, error) {
 // Write implements [net.Conn]. It relies on go-zookeeper writing one request at a time: length,
 // xid, operation, body.
 func (c *trackedConn) Write(b []byte) (int, error) {
-	switch op := int32At(b, 8); {
-	case !c.hasWritten: // connect request: length, protocol version, last zxid seen
-		c.hasWritten = true
+	op := int32At(b, 8)
+	if !c.connectSent.IsZero() && op != opSetAuth { // ZooKeeper renews no session for credentials
+		c.unanswered.add(int32At(b, 4))
+	}
+	switch {
+	case c.connectSent.IsZero(): // connect request: length, protocol version, last zxid seen
+		c.connectSent = time.Now()
 		if c.isProbe {
 			b = withZxid(b, 8, 0)
 		}
@@ -204,7 +240,7 @@ func (c *trackedConn) handleConnectResponse() error {
 	c.client.mu.Lock()
 	defer c.client.mu.Unlock()
 	c.client.granted = grant{id, time.Duration(int32At(c.head[:], 8)) * time.Millisecond}
-	c.client.renewSession()
+	c.client.renewSession(c.connectSent)
 	return nil
 }
 
@@ -212,7 +248,7 @@ func (c *trackedConn) handleConnectResponse() error {
 // because a server sends them even if it has received nothing from this client.
 func (c *trackedConn) handleFrame() {
 	client, xid, code := c.client, int32At(c.head[:], 4), int32At(c.head[:], 16)
-	if xid == -1 || code == codeSessionExpired || code == codeSessionMoved {
+	if xid == xidEvent || code == codeSessionExpired || code == codeSessionMoved {
 		return
 	}
 	if code == codeAuthFailed && xid == c.authXid.Load() {
@@ -227,5 +263,5 @@ func (c *trackedConn) handleFrame() {
 	if xid >= 0 {
 		client.lastZxid = max(client.lastZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
 	}
-	client.renewSession()
+	client.renewSession(c.unanswered.take(xid))
 }

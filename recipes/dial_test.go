@@ -141,6 +141,65 @@ func TestSessionEndsByOwnClock(t *testing.T) {
 	}
 }
 
+// TestQueuedResponsesDoNotExtendThePeriod has a server that gets no more requests, while its
+// responses are still on their way.
+func TestQueuedResponsesDoNotExtendThePeriod(t *testing.T) {
+	for name, reads := range map[string]int{"reads": 10, "pings": 0} {
+		inVirtualTime(t, name, func(t *testing.T) {
+			lastRequest := make(chan time.Time, 1)
+			c, _ := connectScripted(t, Options{}, func(s *scripted) {
+				if s.n > 0 {
+					return
+				}
+				s.grant(1)
+				var requests [][]byte
+				for range max(reads, 1) {
+					requests = append(requests, s.read())
+				}
+				lastRequest <- time.Now()
+				go func() { _, _ = io.Copy(io.Discard, s) }()
+				for _, r := range requests {
+					time.Sleep(scriptedTimeout / 4)
+					s.write(r[:4], int64(7), int32(0), [68]byte{})
+				}
+			})
+			s := must.Get(c.session(t.Context()))(t)
+			time.Sleep(time.Second)
+			for range reads {
+				go func() { _, _, _ = c.conn.Exists("/") }()
+			}
+			<-s.ctx.Done()
+			assert.Equal(t, scriptedTimeout*5/6, time.Since(<-lastRequest))
+			time.Sleep(scriptedTimeout / 2)
+			assert.Nil(t, c.sessionByID(1), "a new period")
+		})
+	}
+}
+
+// TestSlowLinkKeepsThePeriod reads for many session timeouts, ten nodes per second.
+func TestSlowLinkKeepsThePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, count := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			requests := make(chan []byte, 2*maxReads)
+			go func() {
+				defer close(requests)
+				for r := s.read(); r != nil; r = s.read() {
+					requests <- r
+				}
+			}()
+			for r := range requests {
+				time.Sleep(100 * time.Millisecond)
+				s.write(r[:4], int64(7), int32(0), [72]byte{})
+			}
+		})
+		s := must.Get(c.session(t.Context()))(t)
+		assert.Len(t, must.Get(c.getAll(withinMinutes(t), "/a", make([]string, 1000)))(t), 1000)
+		assert.NoError(t, s.ctx.Err())
+		assert.EqualValues(t, 1, count.Load(), "connections")
+	})
+}
+
 func TestBlockedWriteDoesNotCostTheSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connectScripted(t, Options{}, func(s *scripted) {

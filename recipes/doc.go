@@ -14,12 +14,11 @@
 // may then hold them.
 //
 // A server ends a session when it has received nothing from the client for the session timeout. A
-// client without a connection cannot see that. It therefore gives the session up when it has
-// received no response for five sixths of the timeout. A program that stops its work when
-// [Lease.Context] ends thus stops before another client can get the lease. This assumes that all
-// clocks run at the same speed, and that a round trip takes less than a sixth of the timeout. A
-// process that is suspended for longer cannot stop in time, with any lock service. Fencing tokens
-// protect against that.
+// client without a connection cannot see that. It therefore gives the session up five sixths of
+// the timeout after it has sent the last request that got a response. A program that stops its work
+// when [Lease.Context] ends thus stops before another client can get the lease. This assumes that
+// all clocks run at the same speed. A process that is suspended for longer cannot stop in time,
+// with any lock service. Fencing tokens protect against that.
 //
 // # Fencing
 //

@@ -259,7 +259,7 @@ func TestLateAck(t *testing.T) {
 		} else { // the client gives up a session that survives
 			c.mu.Lock()
 			c.loseSession()
-			c.renewSession()
+			c.renewSession(time.Now())
 			c.mu.Unlock()
 		}
 		second := must.Get(other.Take(ctx))(t)
