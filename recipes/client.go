@@ -81,7 +81,7 @@ type Client struct {
 	closed   bool
 	granted  grant         // from the connect response of the current connection
 	connErr  error         // why there is no connection; nil if there is one
-	lastZxid int64         // greatest zxid in a response
+	lastZxid int64         // the watches have reported all changes up to it
 	current  *session      // nil if there is no session to rely on
 	changed  chan struct{} // closed and replaced when current is set
 	hooks    map[int]func(zk.Event)

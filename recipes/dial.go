@@ -18,6 +18,7 @@ import (
 // The xids, operations and error codes that a connection looks for.
 const (
 	xidEvent = -1
+	xidPing  = -2
 
 	opSetAuth    = 100
 	opSetWatches = 101 // its request begins with the last zxid seen
@@ -65,6 +66,7 @@ func (d *dialer) dial(network, address string, timeout time.Duration) (net.Conn,
 		lastZxid:   c.lastZxid,
 		connectBy:  time.Now().Add(max(share, timeout)),
 		unanswered: sendTimes{byXid: map[int32][]time.Time{}},
+		hasWatches: c.lastZxid == 0,
 		isProbe:    mayHaveExpired && c.lastZxid != 0,
 	}, nil
 }
@@ -76,7 +78,7 @@ type trackedConn struct {
 	net.Conn
 	*dialer
 	in        *bufio.Reader
-	lastZxid  int64     // last zxid seen before this connection
+	lastZxid  int64     // of the client, before this connection
 	connectBy time.Time // deadline for the connect response
 	// isProbe is set if the connection only asks whether the session has expired. A server that has
 	// lost its data refuses a client that has seen a later zxid, so a probe states none.
@@ -84,7 +86,13 @@ type trackedConn struct {
 
 	connectSent time.Time    // when the connect request was sent
 	unanswered  sendTimes    // of the later requests
+	watchesXid  atomic.Int32 // of the last request that sets watches again
 	authXid     atomic.Int32 // of the request with the credentials from the options
+
+	// hasWatches is set once all earlier watches have been set again. Until then, the client keeps
+	// its last zxid, because the next connection would skip the changes before a later one.
+	hasWatches bool
+	seenZxid   int64 // greatest zxid in a response
 
 	hasSession bool     // the connect response has arrived
 	head       [20]byte // length and first bytes of the current frame
@@ -101,6 +109,12 @@ func (s *sendTimes) add(xid int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.byXid[xid] = append(s.byXid[xid], time.Now())
+}
+
+func (s *sendTimes) has(xid int32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byXid[xid]) > 0
 }
 
 // take removes the oldest time of an xid. It returns zero if there is none.
@@ -168,6 +182,7 @@ func (c *trackedConn) Write(b []byte) (int, error) {
 		// go-zookeeper's zxid may come from a response over this connection. The server would
 		// report no changes of children before it.
 		b = withZxid(b, 12, c.lastZxid)
+		c.watchesXid.Store(int32At(b, 4))
 	case op == opSetAuth && c.hasOwnCredentials(b):
 		c.authXid.Store(int32At(b, 4))
 	}
@@ -258,10 +273,15 @@ func (c *trackedConn) handleFrame() {
 		return
 	}
 	c.unused = 0
+	// go-zookeeper sets watches again in a series of requests, whose end is not marked.
+	c.hasWatches = c.hasWatches || (xid == xidPing && !c.unanswered.has(c.watchesXid.Load()))
+	if xid >= 0 {
+		c.seenZxid = max(c.seenZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
+	}
 	client.mu.Lock()
 	defer client.mu.Unlock()
-	if xid >= 0 {
-		client.lastZxid = max(client.lastZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
+	if c.hasWatches {
+		client.lastZxid = max(client.lastZxid, c.seenZxid)
 	}
 	client.renewSession(c.unanswered.take(xid))
 }

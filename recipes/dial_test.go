@@ -234,6 +234,37 @@ func TestLateResponseBeginsAnotherPeriod(t *testing.T) {
 	})
 }
 
+// TestZxidOfWatches loses connections after they have answered a read. The next one must ask for
+// all changes since the watches were last known to be set.
+func TestZxidOfWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		asked := make(chan int64, 4)
+		c, _ := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			hasWatches, hasPing := s.n == 0, s.n < 2 // later ones last until a ping
+			for r := s.read(); r != nil && s.n <= cap(asked); r = s.read() {
+				isRead := int32At(r, 0) >= 0 && int32At(r, 4) != opSetWatches
+				if int32At(r, 4) == opSetWatches {
+					asked <- int64(binary.BigEndian.Uint64(r[8:]))
+					if hasWatches = true; s.n < 3 {
+						continue
+					}
+				}
+				s.write(r[:4], int64(10+s.n), int32(0), [68]byte{})
+				if hasPing = hasPing || int32At(r, 0) == xidPing; isRead && hasWatches && hasPing {
+					return
+				}
+			}
+		})
+		must.Get(c.watchExists(t.Context(), "/"))(t)
+		for len(asked) < cap(asked) {
+			time.Sleep(time.Second)
+			must.Get(c.exists(withinMinutes(t), "/"))(t)
+		}
+		assert.Equal(t, []int64{10, 10, 10, 13}, []int64{<-asked, <-asked, <-asked, <-asked})
+	})
+}
+
 func TestWaitForConnectResponse(t *testing.T) {
 	for name, tt := range map[string]struct{ first, others, want time.Duration }{
 		"one frozen server": {10 * time.Minute, 0, scriptedTimeout / 3},
