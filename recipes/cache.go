@@ -175,11 +175,15 @@ type partValue struct {
 	names []string
 }
 
+// maxPasses limits the search for a complete list, so that constant change cannot delay it forever.
+const maxPasses = 8
+
 func (c *cache) run(ctx context.Context) {
 	for isFirst := true; ; isFirst = false {
-		// If a node was replaced during the first pass, the second finds its successor.
-		for range 2 {
-			if err := c.refresh(ctx); err != nil {
+		// The first pass may begin between the events of one transaction.
+		for pass, isComplete := 0, false; pass < 2 || (!isComplete && pass < maxPasses); pass++ {
+			var err error
+			if isComplete, err = c.refresh(ctx); err != nil {
 				return
 			}
 		}
@@ -197,8 +201,10 @@ func (c *cache) run(ctx context.Context) {
 }
 
 // refresh reads the changed parts of all nodes and sets their watches again. Then it does that for
-// the new children, level by level. It fails only if ctx or the client ends.
-func (c *cache) refresh(ctx context.Context) error {
+// the new children, level by level. The result is not complete if a node has disappeared since its
+// parent was listed, because it may have a successor. It fails only if ctx or the client ends.
+func (c *cache) refresh(ctx context.Context) (isComplete bool, err error) {
+	isComplete = true
 	c.dirtyMu.Lock()
 	dirty := c.dirty
 	c.dirty = map[string]nodePart{}
@@ -207,17 +213,20 @@ func (c *cache) refresh(ctx context.Context) error {
 		reads := c.plan(dirty)
 		outcomes, err := readAll(ctx, c.client, reads, c.read)
 		if err != nil {
-			return err
+			return false, err
 		}
-		dirty = map[string]nodePart{}
+		unread := map[string]nodePart{}
 		for i, r := range reads {
+			if errors.Is(outcomes[i].err, zk.ErrNoNode) && dirty[path.Dir(r.path)]&nodeChildren == 0 {
+				isComplete = false
+			}
 			if r.part == data {
 				err = c.applyData(ctx, r.path, outcomes[i])
 			} else {
-				err = c.applyChildren(r.path, outcomes[i], dirty)
+				err = c.applyChildren(r.path, outcomes[i], unread)
 			}
 			if ctx.Err() != nil || errors.Is(err, ErrClosed) {
-				return cmp.Or(ctx.Err(), err)
+				return false, cmp.Or(ctx.Err(), err)
 			}
 			if err != nil {
 				c.mu.Lock()
@@ -225,8 +234,9 @@ func (c *cache) refresh(ctx context.Context) error {
 				c.mu.Unlock()
 			}
 		}
+		dirty = unread
 	}
-	return nil
+	return isComplete, nil
 }
 
 // plan returns the reads for the dirty nodes, in the order in which to apply them. The server

@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -110,6 +111,49 @@ func TestListsAreComplete(t *testing.T) {
 	assert.Equal(t, numbered("b")(0), list[0].ID)
 	assert.Len(t, members, n)
 	assert.Contains(t, members, numbered("b")(0))
+}
+
+// spyingConn calls onWrite before it sends a request.
+type spyingConn struct {
+	net.Conn
+	onWrite func(request []byte)
+}
+
+func (c spyingConn) Write(b []byte) (int, error) {
+	c.onWrite(b)
+	return c.Conn.Write(b)
+}
+
+// TestInstanceReplacedBeforeItsRead replaces the only instance each time that it is about to be read.
+func TestInstanceReplacedBeforeItsRead(t *testing.T) {
+	t.Parallel()
+	for replacements, want := range map[int]int{3: 1, 1000: 0} { // endless ones must not block
+		ctx, base, c, name := testContext(t), uniquePath(t), client(t), numbered("i")
+		fill(t, c, base+"/s", 1, []byte("{}"), name)
+		n := 0
+		replace := func(request []byte) {
+			if n < replacements && bytes.Contains(request, []byte(name(n))) {
+				_, err := c.multi(ctx, &zk.DeleteRequest{Path: base + "/s/" + name(n), Version: -1},
+					&zk.CreateRequest{Path: base + "/s/" + name(n+1), Data: []byte("{}"), Acl: c.acl})
+				assert.NoError(t, err)
+				n++
+			}
+		}
+		dial := func(network, address string, timeout time.Duration) (net.Conn, error) {
+			conn, err := net.DialTimeout(network, address, timeout)
+			return spyingConn{conn, replace}, err
+		}
+		reader, first := clientWith(t, Options{Dial: dial}), make(chan int, 1)
+		k := newCache(reader, base+"/s", cacheOptions{depth: 1, onComplete: func(changes []Change) {
+			select {
+			case first <- len(changes):
+			default:
+			}
+		}})
+		assert.Equal(t, want, receive(t, first, "the first list"))
+		k.Close()
+		must.Get(reader.exists(ctx, "/"))(t) // the last replacement has ended
+	}
 }
 
 func TestPickCopiesNothing(t *testing.T) {
