@@ -144,12 +144,13 @@ func TestInstanceReplacedBeforeItsRead(t *testing.T) {
 			return spyingConn{conn, replace}, err
 		}
 		reader, first := clientWith(t, Options{Dial: dial}), make(chan int, 1)
-		k := newCache(reader, base+"/s", cacheOptions{depth: 1, onComplete: func(changes []Change) {
+		record := func(changes []Change) {
 			select {
 			case first <- len(changes):
 			default:
 			}
-		}})
+		}
+		k := newCache(reader, base+"/s", cacheOptions{depth: 1, onComplete: record})
 		assert.Equal(t, want, receive(t, first, "the first list"))
 		k.Close()
 		must.Get(reader.exists(ctx, "/"))(t) // the last replacement has ended

@@ -246,12 +246,14 @@ func TestZxidOfWatches(t *testing.T) {
 				isRead := int32At(r, 0) >= 0 && int32At(r, 4) != opSetWatches
 				if int32At(r, 4) == opSetWatches {
 					asked <- int64(binary.BigEndian.Uint64(r[8:]))
-					if hasWatches = true; s.n < 3 {
+					hasWatches = true
+					if s.n < 3 {
 						continue
 					}
 				}
 				s.write(r[:4], int64(10+s.n), int32(0), [68]byte{})
-				if hasPing = hasPing || int32At(r, 0) == xidPing; isRead && hasWatches && hasPing {
+				hasPing = hasPing || int32At(r, 0) == xidPing
+				if isRead && hasWatches && hasPing {
 					return
 				}
 			}
