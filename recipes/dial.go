@@ -91,8 +91,9 @@ type trackedConn struct {
 
 	// hasWatches is set once all earlier watches have been set again. Until then, the client keeps
 	// its last zxid, because the next connection would skip the changes before a later one.
-	hasWatches bool
-	seenZxid   int64 // greatest zxid in a response
+	hasWatches      bool
+	watchesAnswered time.Time // when the last request that sets them got its response
+	seenZxid        int64     // greatest zxid in a response
 
 	hasSession bool     // the connect response has arrived
 	head       [20]byte // length and first bytes of the current frame
@@ -273,8 +274,14 @@ func (c *trackedConn) handleFrame() {
 		return
 	}
 	c.unused = 0
-	// go-zookeeper sets watches again in a series of requests, whose end is not marked.
-	c.hasWatches = c.hasWatches || (xid == xidPing && !c.unanswered.has(c.watchesXid.Load()))
+	// go-zookeeper sets watches again in a series of requests, whose end is not marked. It has ended
+	// if none was in flight during a ping's whole round trip.
+	sent, watchesXid := c.unanswered.take(xid), c.watchesXid.Load()
+	if xid == watchesXid {
+		c.watchesAnswered = time.Now()
+	} else if xid == xidPing && sent.After(c.watchesAnswered) && !c.unanswered.has(watchesXid) {
+		c.hasWatches = true
+	}
 	if xid >= 0 {
 		c.seenZxid = max(c.seenZxid, int64(binary.BigEndian.Uint64(c.head[8:])))
 	}
@@ -283,5 +290,5 @@ func (c *trackedConn) handleFrame() {
 	if c.hasWatches {
 		client.lastZxid = max(client.lastZxid, c.seenZxid)
 	}
-	client.renewSession(c.unanswered.take(xid))
+	client.renewSession(sent)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -264,6 +265,37 @@ func TestZxidOfWatches(t *testing.T) {
 			must.Get(c.exists(withinMinutes(t), "/"))(t)
 		}
 		assert.Equal(t, []int64{10, 10, 10, 13}, []int64{<-asked, <-asked, <-asked, <-asked})
+	})
+}
+
+// TestPingBetweenRequestsForWatches answers a ping right after the first of two requests that set
+// watches again, and then loses the connection.
+func TestPingBetweenRequestsForWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		asked := make(chan int64, 1)
+		c, _ := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			switch s.n {
+			case 0:
+				s.respond(0)
+				s.respond(0)
+				time.Sleep(time.Second)
+			case 1:
+				first, ping := s.read(), s.read()
+				var both []byte
+				for _, r := range [][]byte{first, ping} {
+					header := binary.BigEndian.AppendUint64(r[:4], 99)
+					both = proto.AppendBuf(both, append(header, 0, 0, 0, 0))
+				}
+				_, _ = s.Write(both)
+			case 2:
+				asked <- int64(binary.BigEndian.Uint64(s.read()[8:]))
+			}
+		})
+		for _, name := range []string{"a", "b"} {
+			must.Get(c.watchExists(t.Context(), "/"+strings.Repeat(name, 100<<10)))(t)
+		}
+		assert.EqualValues(t, 7, <-asked)
 	})
 }
 
