@@ -217,8 +217,10 @@ func (c *cache) refresh(ctx context.Context) (isComplete bool, err error) {
 		}
 		unread := map[string]nodePart{}
 		for i, r := range reads {
-			if errors.Is(outcomes[i].err, zk.ErrNoNode) && dirty[path.Dir(r.path)]&nodeChildren == 0 {
+			parent, isGone := path.Dir(r.path), errors.Is(outcomes[i].err, zk.ErrNoNode)
+			if isGone && r.path != c.root && dirty[parent]&nodeChildren == 0 {
 				isComplete = false
+				c.markDirty(parent, nodeChildren) // after a reconnect, its event can come much later
 			}
 			if r.part == data {
 				err = c.applyData(ctx, r.path, outcomes[i])

@@ -157,6 +157,25 @@ func TestInstanceReplacedBeforeItsRead(t *testing.T) {
 	}
 }
 
+// TestDeletionReportedBeforeItsSuccessor gives a cache only the event of a replaced node. After a
+// reconnect, that of its parent can come many round trips later.
+func TestDeletionReportedBeforeItsSuccessor(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, name := testContext(t), uniquePath(t), client(t), numbered("i")
+	fill(t, c, dir, 1, nil, name)
+	reader, lists := client(t), make(chan []Change, 3)
+	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }})
+	defer k.Close()
+	receive(t, lists, "the first list")
+	reader.mu.Lock()
+	clear(reader.hooks)
+	reader.mu.Unlock()
+	must.Get(reader.multi(ctx, &zk.DeleteRequest{Path: dir + "/" + name(0), Version: -1},
+		&zk.CreateRequest{Path: dir + "/" + name(1), Acl: c.acl}))(t)
+	k.handleEvent(zk.Event{Type: zk.EventNodeDeleted, Path: dir + "/" + name(0)})
+	assert.Len(t, receive(t, lists, "the second list"), 2, "removed and added")
+}
+
 func TestPickCopiesNothing(t *testing.T) {
 	s := &Service{list: instances(make([]int, 100)...)}
 	s.list[0].Disabled = true
