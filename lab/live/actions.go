@@ -154,6 +154,8 @@ func (sim *simulation) applyAction(ua userAction) error {
 		message := a.message
 		if _, after := sim.sessions[i].Events(0); after == before && a.idle != "" {
 			message = a.idle
+		} else if a.fault && a.idle == "" && !sim.sessions[i].State()[resolved.Server-1].Up {
+			message = "is down. Once started, it " + message
 		}
 		clauses = append(clauses, subject+" "+values.Replace(message))
 	}

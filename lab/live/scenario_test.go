@@ -91,6 +91,8 @@ func saysOnlyWhatHappened(p page) {
 	p.expect(`lab.live.diagram.subject.focus`, "sync")
 	p.follow("#do=crash:2,power:2")
 	p.expect(narration, "ZAB's S2 crashed", "ZAB's S2 is already down")
+	p.follow("#do=crash:2,mute:2,isolate:2")
+	p.expect(narration, "S2 is down. Once started, it stops sending", "it is partitioned")
 }
 
 func endsAtItsEnd(p page) {
@@ -168,7 +170,8 @@ func addressHoldsTourStep(p page) {
 	p.expect(panelsInView, "true")
 	p.screenshot("tour")
 	p.click(`[data-do="leave"]`)
-	p.expect("location.hash", "#seed=39")
+	p.text(`document.querySelector("[data-do=tour]").dispatchEvent(new MouseEvent("click", {detail: 2}))`)
+	p.expect("location.hash", "#seed=39") // the second half of a double click has no effect
 	p.navigate("history.back()")
 	p.expect("location.hash", "#tour=10")
 }

@@ -494,7 +494,8 @@
     apply: applyText,
     save: () => editor.save(),
     close: () => editor.dialog.close(),
-    tour: () => visit(() => showTourStep(0)),
+    // This button replaces "Finish", so it can get the second half of a double click.
+    tour: (click) => click.detail < 2 && visit(() => showTourStep(0)),
     leave: () => visit(leaveTour),
     next: () => turn(1),
     previous: () => turn(-1),
@@ -503,7 +504,7 @@
     act({do: name, server: Number(find("target").value), how, factor: factor && Number(factor)});
   };
   for (const b of document.querySelectorAll("[data-do]"))
-    b.onclick = () => commands[b.dataset.do]();
+    b.onclick = (click) => commands[b.dataset.do](click);
   for (const b of document.querySelectorAll("[data-for]"))
     b.onclick = () => act({do: "run", for: Number(b.dataset.for)});
   for (const b of document.querySelectorAll("[data-act]")) b.onclick = () => actOnTarget(b.dataset);
