@@ -48,7 +48,8 @@ var ErrNoInstance = errors.New("recipes: no instance of the service")
 
 // Discover returns the list of a service's instances and keeps it up to date. It waits until the
 // list has been read once. The functions are called with every new list, one call at a time. Each
-// list is complete, and may contain several changes. The functions must not close the service.
+// list is complete, unless instances keep disappearing before they can be read. It may contain
+// several changes. The functions must not close the service.
 //
 // The list follows the rules that operators have stored for the service; see [Rule]. Rules that the
 // client may not read have no effect.
