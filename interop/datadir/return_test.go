@@ -72,6 +72,7 @@ func TestReturnToAMembersDataNeedsItsLines(t *testing.T) {
 	e.Member(1).Factory = peertest.Apache39(t)
 	e.Start(1)
 	peertest.Connect(t, 10*time.Second, e.Member(1).Addr()).MustCreate("/after", "x", 0)
+	e.Digests.Poll() // the member can stop before the first periodic poll
 	e.Stop(1)
 	data := filepath.Join(e.Member(1).Dir, "data")
 	config := peers.Config{Dir: t.TempDir(), Extra: []string{"dataDir=" + data}}
