@@ -131,6 +131,8 @@ func TestACLsApply(t *testing.T) {
 	f.want(asGuest, "znode/create", child, 403)
 	f.want(asOwner, "znode/create", child, 200)
 	f.want(asGuest, "znode/get", child, 403)
+	f.create("/unreadable", "", proto.ACL{Perms: proto.PermAll &^ proto.PermRead, ID: anyone})
+	f.want(asGuest, "znode/list", object{"path": "/unreadable"}, 403)
 }
 
 // enableUsers adds the etcd user "reader", who may read the keys below app/.
@@ -196,7 +198,7 @@ func TestViewerSeesOnlyTrafficAndEvents(t *testing.T) {
 	traffic, writers := object{"order": "load", "past": true}, object{"kind": "session"}
 	noID := "!" + f.zk.SessionID().String()
 
-	f.want(viewer, "signin", nil, 200)
+	f.want(viewer, "signin", nil, 200, `"role":"viewer"`)
 	f.want(viewer, "traffic", traffic, 200, "/private", "/key", noID)
 	f.want(viewer, "events", writers, 200, "owner", noID)
 	for _, name := range slices.Concat(readCalls, writeCalls, []string{"sessions", "session"}) {

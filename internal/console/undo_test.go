@@ -140,6 +140,20 @@ func TestUndoWritesNothingWithoutAllPermissions(t *testing.T) {
 	}
 }
 
+func TestUndoOfADrainedQueueNeedsPermissionForItsCounter(t *testing.T) {
+	for _, missing := range []int32{proto.PermRead, proto.PermCreate} {
+		f := start(t)
+		f.create("/q", "", append(creatorACL, proto.ACL{Perms: proto.PermAll &^ missing, ID: anyone})...)
+		f.create("/q/item-0000000000", "")
+		f.delete("/q/item-0000000000")
+		stat := must.Get(f.zk.Exists(t.Context(), "/q", false))(t)
+		f.delete("/q")
+		state := object{"root": []byte("/q"), "zxid": stat.Pzxid.String()}
+		f.want(asGuest, "znode/restore", state, 200, "Nothing was written")
+		f.want(asOwner, "znode/restore", state, 200, `"created":1`)
+	}
+}
+
 func TestStarIsPartOfAZnodesName(t *testing.T) {
 	f := start(t)
 	paths := strings.Fields("/star* /star*/a /starling")

@@ -101,3 +101,14 @@ func TestWrongPasswordOfAViewerIsNamed(t *testing.T) {
 		assert.Equal(t, tt.keys, errors.Is(view.Keys, errNoViewer), "%+v", tt)
 	}
 }
+
+func TestRoleReportsAFailedInspection(t *testing.T) {
+	failure := errors.New("no state")
+	g := &Guard{Inspect: func(_ context.Context, _ Need, _ *Visit, f *Facts) error {
+		f.IsViewer = true
+		return failure
+	}}
+	role, err := g.Role(t.Context(), &Visit{})
+	assert.ErrorIs(t, err, failure)
+	assert.Empty(t, role)
+}
