@@ -208,7 +208,7 @@ func (sc *Scenario) withSites(text string) string {
 	})
 }
 
-// useSites translates the commands of a run to the scenario's numbers. Its events already have them.
+// useSites translates the commands of a run to the scenario's numbers, which its events have.
 func (sc *Scenario) useSites(r *Run) {
 	for site := range sc.sites {
 		r.IDs = append(r.IDs, sc.id(site+1))

@@ -124,7 +124,7 @@ func (c spyingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestInstanceReplacedBeforeItsRead replaces the only instance each time that it is about to be read.
+// TestInstanceReplacedBeforeItsRead replaces the only instance just before each read of it.
 func TestInstanceReplacedBeforeItsRead(t *testing.T) {
 	t.Parallel()
 	for replacements, want := range map[int]int{3: 1, 1000: 0} { // endless ones must not block
