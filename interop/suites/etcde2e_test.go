@@ -5,8 +5,8 @@ package suites
 
 // e2eSuite has the tests that run, unless they are left out.
 var e2eSuite = []string{
-	"TestEtcd(MultiPeer|PeerMultiCNAuth|TLSVersion)", "TestRemoveNonExistingMember", "TestServerJsonLogging",
-	"TestCtlV3.*", "TestCurl.*", "TestEtcdPeerNameAuth", "TestMemberReplace.*", "TestV3LearnerMetric.*",
+	"TestEtcd(MultiPeer|TLSVersion)", "TestRemoveNonExistingMember", "TestServerJsonLogging",
+	"TestCtlV3.*", "TestCurl.*", "TestMemberReplace.*", "TestV3LearnerMetric.*",
 	"TestRuntimeReconfig.*", "TestInPlaceRecovery", "TestAuth_CVE_2021_28235", "TestReproduce20340",
 	"TestEtcdHealthyWithTinySnapshotCatchupEntries", "TestVerifyHashKVAfterCompact", "TestHTTP.*Handler",
 	"TestNoErrorLogsDuringNormalOperations", "TestDeleteEventDrop_Issue18089",
@@ -41,6 +41,7 @@ var e2eLeftOut = map[string]string{
 
 	"TestV3Metrics.*|TestNoMetricsMissing|TestConnectionMultiplexing":       "it needs more metrics, or expvar",
 	"TestEtcdPeerCNAuth|TestConnectionRejectMessage|.*MissingClientTLSInfo": "it expects lines of etcd's log",
+	"TestEtcdPeer(MultiCN|Name)Auth":                                        "a first start needs all members, and it lets only two of three connect",
 	".*LearnerWithOneMemberDown":                                            "zebu adds a learner whenever there is a quorum",
 	"TestCtlV3GetFormat":                                                    "it expects etcd's ids",
 	"TestCurlV3MaintenanceStatus":                                           "the applied index and the size of an empty cluster are 0",
