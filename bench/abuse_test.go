@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	poll "zebu/internal/dev/wait"
+	poll "zebu/test/harness/wait"
 )
 
 func TestQuietClientCountsEachRequestOfAStall(t *testing.T) {

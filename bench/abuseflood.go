@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
+	"zebu/test/harness/peers"
 )
 
 const (

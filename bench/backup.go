@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/backup"
+	"zebu/storage/backup"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/peers"
 )
 
 // ensembleSize is the number of members, unless a flag chooses another one.

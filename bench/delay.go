@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // In the benchmark's network namespace, nearHost is a local address, and farHost leads to the same

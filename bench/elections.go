@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // clientAddr returns the client address of the leader, or of a follower.

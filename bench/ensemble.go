@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // ensemblePhases are the loads for ensembles.

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 const (

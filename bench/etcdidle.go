@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/dev/freeport"
+	"zebu/test/harness/freeport"
 )
 
 // idleServer is a zebu server with an unused etcd API, or without one.

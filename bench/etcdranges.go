@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 const rangeKeys = 100_000

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/failover"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/failover"
+	"zebu/test/harness/peers"
 )
 
 // failoverSystems are the columns of the page.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 // gridPair is a way to run zebu, and the server that it then replaces.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 type gridFigures = map[failover.Figure]float64

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 // labRuns returns the number of runs for a scenario of [failover.Lab].

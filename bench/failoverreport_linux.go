@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 // failoverTables are the parts of the section.

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/dev/failover"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/failover"
+	"zebu/test/harness/peers"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/dev/failover"
 	"zebu/lab"
+	"zebu/test/harness/failover"
 )
 
 // stepSystems are the systems that the lab simulates, in the order of [lab.Systems].
@@ -21,7 +21,7 @@ func stepRuns(s failover.Scenario, system string, usual int) int {
 	return usual
 }
 
-const stepsMethod = `Real servers run the lab's scenario files in internal/dev/failover/steps, once each.
+const stepsMethod = `Real servers run the lab's scenario files in test/harness/failover/steps, once each.
 %s A seccomp filter delays the fsyncs. Reconfigurations go to the
 leader, and a latency is the median of a run. ZooKeeper has no quorum reads, and zebu's are a
 sync and a get.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 // This file has the [section.summary] of each section of the command failover.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/failover"
+	"zebu/test/harness/failover"
 )
 
 func TestLabSummary(t *testing.T) {

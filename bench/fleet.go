@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/dev/peers"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
+	"zebu/test/harness/peers"
 )
 
 // fleetBench has the workloads of large Dubbo and Kafka installations.

@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
+	"zebu/test/harness/peers"
 )
 
 // hugeRequest is a small request that changes very many keys or nodes.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/kubeload"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/kubeload"
+	"zebu/test/harness/peers"
 )
 
 // kubernetesBench measures zebu and etcd through a Kubernetes API server.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // largeScenarios each get a new standalone server.

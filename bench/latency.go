@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // latencyBench measures single operations on ensembles whose members are far apart.

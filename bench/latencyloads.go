@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
+	"zebu/test/harness/peers"
 )
 
 const (

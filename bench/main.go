@@ -47,8 +47,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
 	"zebu/internal/sys/interrupt"
+	"zebu/test/harness/peers"
 )
 
 func main() {

@@ -5,7 +5,7 @@ package main
 import (
 	"errors"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 func setPaused(*peers.Server, bool) error { return errors.ErrUnsupported }

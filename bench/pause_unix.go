@@ -5,7 +5,7 @@ package main
 import (
 	"syscall"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // setPaused stops or continues the process of a server.

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"zebu/internal/dev/peers"
 	"zebu/proto"
+	"zebu/test/harness/peers"
 )
 
 const (

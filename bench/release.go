@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // releaseBench compares this source with a released version of zebu.

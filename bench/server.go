@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // settings are part of every server's configuration. They raise limits that would restrict the

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // startAdmin runs f as an admin server and returns its address.

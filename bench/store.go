@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // storeBench is a command that measures a large store.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/peers"
 )
 
 // smallerBy is how many times the huge store is larger than the one that it is compared with.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"zebu/internal/dev/peers"
 	"zebu/internal/sys/sleep"
+	"zebu/test/harness/peers"
 )
 
 // shortTurn is how long a server gets a load before the next one has its turn. The speed of a

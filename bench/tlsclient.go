@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
+	"zebu/test/harness/freeport"
 )
 
 // tlsSetup has the certificates of servers and clients.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strconv"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 	"zebu/proto"
 	"zebu/quorum"
 )

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"zebu/conf/javaopt"
 	"zebu/internal/security/certs"
-	"zebu/internal/sys/javaopt"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // LocalFile returns the path of the zoo.cfg that zkServer.sh uses on this machine.

@@ -2,7 +2,7 @@
 // file and Java system properties. The result is a valid [Config]
 // (docs/protocol/reconfiguration.md#configuration-files and docs/reference/configuration.md). For
 // each key without an effect there is a [Warning] with the reason. The source of each value is
-// known. This package is a part of the zebu server, and is not meant for other modules.
+// known.
 //
 // [DynamicFiles] writes the files that store an ensemble's configuration after a reconfiguration.
 //

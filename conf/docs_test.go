@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/tooltest"
+	"zebu/test/harness/tooltest"
 )
 
 // TestDocs checks that docs/reference/configuration.md contains all keys of the table, with their

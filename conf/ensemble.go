@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 	"zebu/proto"
 	"zebu/quorum"
 )

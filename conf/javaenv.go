@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/javaopt"
-	"zebu/internal/sys/textfile"
+	"zebu/conf/javaopt"
+	"zebu/internal/text/textfile"
 )
 
 // ZooKeeper's scripts run the shell files next to zoo.cfg, and many installations keep their
@@ -33,7 +33,7 @@ var riskyProperties = map[string]bool{"zookeeper.skipACL": true, "zookeeper.forc
 const envFileAdvice = "pass it to zebu with -D or in its environment variable SERVER_JVMFLAGS, " +
 	"or remove it from the file"
 
-// notInEffect is the warning about a setting of ZooKeeper that zebu would lose. Package preflight
+// notInEffect is the warning about a setting of ZooKeeper that zebu would lose. Package configcheck
 // recognises its beginning.
 const notInEffect = "is not in effect: " + envFileAdvice
 

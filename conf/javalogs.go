@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // zebu logs to standard error. ZooKeeper's logger can also write to files and to other machines,
 // and each setting that asks for that gets a warning.
 
-// notWritten begins such a warning. Package preflight recognises it.
+// notWritten begins such a warning. Package configcheck recognises it.
 const notWritten = "is not written"
 
 // loggerVariable has a level and the names of appenders, such as "INFO,ROLLINGFILE".

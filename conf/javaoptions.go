@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/javaopt"
-	"zebu/internal/sys/textfile"
+	"zebu/conf/javaopt"
+	"zebu/internal/text/textfile"
 )
 
 // define is a Java system property.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/sys/javaopt"
+	"zebu/conf/javaopt"
 )
 
 type texts = map[string]string

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 	"zebu/quorum"
 )
 

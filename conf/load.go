@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // Options are the sources of a configuration.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 	"zebu/proto"
 )
 

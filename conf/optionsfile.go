@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // optionsSuffix, after the name of zoo.cfg, names a file with one -Dname=value on each line.

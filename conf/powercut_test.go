@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/powercut"
 	"zebu/quorum"
+	"zebu/test/harness/must"
+	"zebu/test/harness/powercut"
 )
 
 func TestPowerCutInActivate(t *testing.T) {

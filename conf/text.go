@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // byteOrderMark is the character that Windows editors write at the start of a UTF-8 file.

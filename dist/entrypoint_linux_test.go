@@ -16,9 +16,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
 )
 
 // startEntrypoint runs the image's entry point with its default command, in a new directory.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
+	"zebu/test/harness/level"
 )
 
 const (

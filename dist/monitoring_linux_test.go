@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/wait"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/wait"
 )
 
 // queries returns the expressions of the dashboard and of the alert rules.

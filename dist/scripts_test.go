@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
 )
 
 func TestMain(m *testing.M) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/wait"
 )
 
 // service is a program without a terminal, as a service manager starts it.

@@ -2,7 +2,6 @@
 // starts an election and passes in notifications and the time. [Ready] returns the notifications to
 // send and the decision. The package reads no clock, starts no goroutine and uses no lock: all
 // calls must come from one goroutine.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // During an election, each server sends its vote to the others. The vote names the best candidate
 // known so far: the one with the greatest currentEpoch, then the greatest zxid, then the greatest

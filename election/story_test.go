@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/story"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/story"
 )
 
 // TestStories runs testdata/*.txt. Package story describes their form. Times are in milliseconds

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 var crashTolerant = []string{ZAB, Raft, RaftPreVote, Paxos}

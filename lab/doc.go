@@ -2,8 +2,7 @@
 // packages election and zab, and go.etcd.io/raft/v3. Both get the same simulated network, disks and
 // clocks, the same workload and the same faults. A run is deterministic: the same scenario,
 // protocol and seed give the same [Run] with the same events. All random values come from the seed,
-// time is virtual, and nothing depends on the order of maps or goroutines. This package is a part
-// of the command zebu lab, and is not meant for other modules.
+// time is virtual, and nothing depends on the order of maps or goroutines.
 //
 // Multi-Paxos and PBFT can run beside them. Their cores, internal/paxos and internal/pbft, are
 // written for teaching. The [Systems] are ZooKeeper, zebu and etcd with their own settings.

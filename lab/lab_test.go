@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 // execute runs an embedded scenario.

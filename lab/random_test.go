@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 var randomSeeds = flag.Uint64("lab.seeds", 5, "how many random scenarios run under each protocol")

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 // ZooKeeper waits for a better vote even if all servers agree, or the missing one is down.

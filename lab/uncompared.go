@@ -3,7 +3,7 @@ package lab
 import "slices"
 
 // uncomparable has the steps and modes that no run on real servers can check, with the reasons. All
-// others occur in scenarios/measured or in internal/dev/failover/steps.
+// others occur in scenarios/measured or in test/harness/failover/steps.
 var uncomparable = map[string]string{
 	"clock":            "a process cannot be given a clock with its own rate",
 	string(Equivocate): "real servers do not lie",

@@ -14,7 +14,7 @@ import (
 // comparedScenarios returns the scenarios that the tests of package report compare with real
 // servers.
 func comparedScenarios(t *testing.T) (all []*Scenario) {
-	for _, dir := range []string{"scenarios/measured", "../internal/dev/failover/steps"} {
+	for _, dir := range []string{"scenarios/measured", "../test/harness/failover/steps"} {
 		files, err := filepath.Glob(dir + "/*.txt")
 		require.NoError(t, err)
 		for _, file := range files {
@@ -48,7 +48,7 @@ func TestEachStepIsComparedOrListed(t *testing.T) {
 		for _, word := range language {
 			reason := uncomparable[word] + uncomparable[system+" "+word]
 			assert.NotEqual(t, slices.Contains(compared, word), reason != "",
-				"%s: %q needs either a scenario in internal/dev/failover/steps, or a reason in "+
+				"%s: %q needs either a scenario in test/harness/failover/steps, or a reason in "+
 					"uncomparable", system, word)
 			assert.Contains(t, manual, reason)
 		}

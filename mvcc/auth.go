@@ -8,7 +8,7 @@ import (
 
 // Authority manages users and roles as a part of the replicated state. It keeps its records in its
 // Store, with [Store.SetAuth], so they change in the same batch as everything else. It must be
-// deterministic: random numbers and hashes are in the request. Package auth implements etcd's users
+// deterministic: random numbers and hashes are in the request. Package etcdauth implements etcd's users
 // and roles.
 type Authority interface {
 	// Permit checks whether the record's user may do this at the time when the record is applied.

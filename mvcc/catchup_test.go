@@ -11,7 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // Before 3.5.16, etcd removes a deletion at the revision of a compaction. So imported data can have

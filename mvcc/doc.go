@@ -3,8 +3,7 @@
 // [Lessor] is the leader's clock for leases. The package starts no goroutine, uses no lock, and
 // reads neither a clock nor random numbers. It returns what must be stored as a [Batch], and reads
 // stored values from a [Storage]. [Memory] is a storage for tests and simulation; package backend
-// has one that uses Badger. This package is a part of the zebu server, and is not meant for other
-// modules.
+// has one that uses Badger.
 //
 // Requests and responses are etcd's own messages (go.etcd.io/etcd/api/v3). Errors are the values of
 // its rpctypes, because clients compare their texts. A gateway passes both on and only fills in the

@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // faultyStorage fails once: at the step that brings left to 0. Each record that is read is a step.

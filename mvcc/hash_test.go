@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // Operators compare the hashes of members, also of other versions, to detect divergence. So a hash

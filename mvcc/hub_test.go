@@ -15,8 +15,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/level"
 	"zebu/proto"
+	"zebu/test/harness/level"
 )
 
 // watchModel drives a Store and a Hub at random. It records what each watch must have received.

@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%06d", i) }

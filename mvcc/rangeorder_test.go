@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // The order of the keys of newShuffledStore by each field.

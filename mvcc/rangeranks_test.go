@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 func TestOnlyReturnedValuesAreRead(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/must"
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 var requests = []Message{

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // opsOf returns the operations of a transaction for some requests.

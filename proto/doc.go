@@ -10,4 +10,4 @@
 // input.
 package proto
 
-//go:generate go run ../internal/dev/jutegen -in records.go -out records_gen.go
+//go:generate go run ./internal/jutegen -in records.go -out records_gen.go

@@ -67,7 +67,7 @@ func TestNotificationForms(t *testing.T) {
 	}
 }
 
-// TestNotificationGolden checks the exact bytes. interop/ensemble/election_test.go compares them
+// TestNotificationGolden checks the exact bytes. test/interop/ensemble/election_test.go compares them
 // with those of Apache's servers.
 func TestNotificationGolden(t *testing.T) {
 	n := Notification{Leader: 1, Zxid: 0x100000002, Round: 1, PeerEpoch: 1, Version: 2, Config: "server.1=h:1:2:participant\nversion=0"}

@@ -1,6 +1,5 @@
 // Package quorum implements the configuration of an ensemble and the rules for quorums, without
 // I/O.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // A [Config] contains the members of an ensemble. It can be parsed, printed and reconfigured. A
 // [Set] is a set of servers. A [Verifier] determines which sets are quorums: [Majority],

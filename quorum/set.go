@@ -71,6 +71,17 @@ func (s Set) Union(o Set) Set {
 	return u
 }
 
+// Minus returns the servers that are in s, but not in o.
+func (s Set) Minus(o Set) Set { return Set{slices.DeleteFunc(slices.Clone(s.ids), o.Has)} }
+
+// Intersect returns the servers that are in both s and o.
+func (s Set) Intersect(o Set) Set { return s.Minus(s.Minus(o)) }
+
+// IsSubsetOf reports whether all servers of s are in o.
+func (s Set) IsSubsetOf(o Set) bool {
+	return !slices.ContainsFunc(s.ids, func(id proto.ServerID) bool { return !o.Has(id) })
+}
+
 // String returns the ids in the form "1,2,3".
 func (s Set) String() string {
 	var b strings.Builder

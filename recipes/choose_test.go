@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // enabledInstances returns the addresses of the enabled instances, with each weight that is not the

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // TestCloseUnanswered closes a client while a request waits for a response that never arrives.

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // fill creates dir with n children.

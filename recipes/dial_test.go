@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 // These tests run in virtual time, against scripted servers.

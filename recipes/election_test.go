@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 func TestElectionRun(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
 )
 
 // server is used by all tests of the package. It is a zebu, or Apache ZooKeeper if

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 func TestMutexInOrder(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
 )
 
 func TestCounter(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
 	"zebu/proto"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
 )
 
 // agedNode is a node with a long past.

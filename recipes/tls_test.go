@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
 )
 
 // tlsServer is a zebu whose certificate is for the name localhost, but not for its address.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
 )
 
 // limitedClient returns a client of a server with the given jute.maxbuffer.

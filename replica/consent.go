@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"zebu/election"
-	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/quorum/recovery"
 	"zebu/replica/internal/eligibility"
 	"zebu/zab"
 )

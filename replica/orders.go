@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"slices"
 
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/replica/internal/conns"
 	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/requests"
 )
 
-// This file plans and enforces admin actions (rate limits and session termination). Package orders
+// This file plans and enforces admin actions (rate limits and session termination). Package adminaction
 // defines them; "order" is their older name.
 //
 // To terminate a session, each server closes the session's connections without a response, as if
@@ -21,12 +21,12 @@ import (
 
 // appliedAdminActions is the decoded content of the znode that stores the admin actions.
 type appliedAdminActions struct {
-	orders.List
+	adminaction.List
 	data string // the znode's data, from which List was decoded
 }
 
 // Orders returns the admin actions in force. The caller must hold the state lock.
-func (r *Replica) Orders() orders.List { return r.orders.List }
+func (r *Replica) Orders() adminaction.List { return r.orders.List }
 
 // isBeingTerminated reports whether an admin action to terminate session s is in force, and s has
 // not expired yet.
@@ -45,14 +45,14 @@ func (x exclusive) closeTerminated(c *conns.Conn) {
 func (x exclusive) enforceAdminActions() {
 	var data []byte
 	tree := x.state.Tree
-	if n := tree.Lookup(orders.Path); n != nil && slices.Equal(tree.ACL(n), orders.ACL()) {
+	if n := tree.Lookup(adminaction.Path); n != nil && slices.Equal(tree.ACL(n), adminaction.ACL()) {
 		data = n.Data()
 	}
 	if string(data) == x.orders.data {
 		return
 	}
 	x.orders = appliedAdminActions{data: string(data)}
-	if list, err := orders.Decode[orders.List](x.orders.data); err == nil {
+	if list, err := adminaction.Decode[adminaction.List](x.orders.data); err == nil {
 		x.orders.List = list
 	}
 	for _, s := range x.orders.Sessions {
@@ -74,7 +74,7 @@ func (a adminActions) route(c *etcdcalls.Call) {
 	case a.r.mode == leading:
 		a.r.planAdminCall(c, a.findNonEnforcingMembers())
 	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
-		c.Text = orders.Encode(orders.Answer{
+		c.Text = adminaction.Encode(adminaction.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
 				"actions: it runs ZooKeeper or zebu up to 0.3.0, or it is an observer master. "+
 				"Use a voter, and restart an old leader so that another server leads", a.leaderID),
@@ -87,7 +87,7 @@ func (a adminActions) route(c *etcdcalls.Call) {
 
 // findNonEnforcingMembers returns the initial response to an admin action. It lists the members
 // that do not enforce admin actions (NotObeying), and those for which that is unknown (Unknown).
-func (a adminActions) findNonEnforcingMembers() (answer orders.Answer) {
+func (a adminActions) findNonEnforcingMembers() (answer adminaction.Answer) {
 	ids := a.leader.links.IDs()
 	committed, newest := a.leader.Configs()
 	for _, s := range slices.Concat(committed.Members, newest.Members) {
@@ -109,7 +109,7 @@ func (a adminActions) findNonEnforcingMembers() (answer orders.Answer) {
 // planAdminCall plans the admin action in c, adds the result to the initial response a, and stores
 // that response in c.Text. If a transaction was planned, the call finishes only when the client's
 // own server has applied it.
-func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
+func (r *Replica) planAdminCall(c *etcdcalls.Call, a adminaction.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
 	if err := r.planAdminRequest(c.Text, &a); err != nil {
@@ -117,7 +117,7 @@ func (r *Replica) planAdminCall(c *etcdcalls.Call, a orders.Answer) {
 	} else if r.proposed > before {
 		awaited = r.proposed
 	}
-	c.Text = orders.Encode(a)
+	c.Text = adminaction.Encode(a)
 	r.kv.FinishAfter(c, awaited)
 }
 
@@ -128,15 +128,15 @@ const maxPathsInAnswer, maxPathBytes = 3, 4096
 
 // planAdminRequest validates an encoded admin request, and plans it unless it is a dry run. It adds
 // the details of the result to a.
-func (r *Replica) planAdminRequest(text string, a *orders.Answer) error {
-	req, err := orders.Decode[orders.Request](text)
+func (r *Replica) planAdminRequest(text string, a *adminaction.Answer) error {
+	req, err := adminaction.Decode[adminaction.Request](text)
 	if err != nil {
 		return err
 	}
 	switch req.Action {
-	case orders.SetLimit:
+	case adminaction.SetLimit:
 		a.Until = r.now.Wall + req.For
-	case orders.EndSession:
+	case adminaction.EndSession:
 		timeout, exists := r.planning.sessions.Timeout(req.Session)
 		if !exists {
 			return fmt.Errorf("session %v does not exist, or is a local session", req.Session)
@@ -164,7 +164,7 @@ func (r *Replica) planAdminRequest(text string, a *orders.Answer) error {
 
 // activeAdminActions returns the admin actions, including those that are only planned. It omits
 // expired rate limits, and terminations of sessions that have ended.
-func (r *Replica) activeAdminActions() orders.List {
+func (r *Replica) activeAdminActions() adminaction.List {
 	return r.planning.orders.Current(r.now.Wall, r.sessionExists)
 }
 
@@ -179,20 +179,20 @@ func (r *Replica) dropExpiredAdminActions() {
 
 // planAdminActionsWrite plans the transaction that stores list in the znode for admin actions. An
 // empty list deletes the znode.
-func (r *Replica) planAdminActionsWrite(list orders.List) error {
+func (r *Replica) planAdminActionsWrite(list adminaction.List) error {
 	plan := func(op proto.OpCode, body interface{ Append([]byte) []byte }) proto.ErrCode {
 		req := requests.Request{Op: op, Body: body.Append(nil), IDs: []proto.ID{{Scheme: "super"}}}
 		return errorOfTxn(r.plan(nil, 0, 0, &req))
 	}
-	data := []byte(orders.Encode(list))
-	create := &proto.CreateRequest{Path: orders.Path, Data: data, ACL: orders.ACL()}
-	remove := &proto.PathVersion{Path: orders.Path, Version: -1}
+	data := []byte(adminaction.Encode(list))
+	create := &proto.CreateRequest{Path: adminaction.Path, Data: data, ACL: adminaction.ACL()}
+	remove := &proto.PathVersion{Path: adminaction.Path, Version: -1}
 	var code proto.ErrCode
 	switch {
 	case list.Len() == 0:
 		code = plan(proto.OpDelete, remove)
 	case r.planning.orders.Len() > 0:
-		set := &proto.SetDataRequest{Path: orders.Path, Data: data, Version: -1}
+		set := &proto.SetDataRequest{Path: adminaction.Path, Data: data, Version: -1}
 		code = plan(proto.OpSetData, set)
 	default:
 		code = plan(proto.OpCreate, create)
@@ -204,7 +204,7 @@ func (r *Replica) planAdminActionsWrite(list orders.List) error {
 		}
 	}
 	if code != proto.OK {
-		return fmt.Errorf("the leader cannot write %s: %w", orders.Path, code)
+		return fmt.Errorf("the leader cannot write %s: %w", adminaction.Path, code)
 	}
 	r.planning.orders = list
 	return nil

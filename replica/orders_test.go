@@ -7,29 +7,29 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/replica"
 )
 
-func (n *node) order(r orders.Request) orders.Answer {
+func (n *node) order(r adminaction.Request) adminaction.Answer {
 	n.cluster.t.Helper()
-	call := n.call(replica.Call{Kind: replica.Order, Text: orders.Encode(r)})
+	call := n.call(replica.Call{Kind: replica.Order, Text: adminaction.Encode(r)})
 	n.wantAnswer(call, nil)
-	a, err := orders.Decode[orders.Answer](call.Text)
+	a, err := adminaction.Decode[adminaction.Answer](call.Text)
 	require.NoError(n.cluster.t, err)
 	return a
 }
 
-func (n *node) endSession(s proto.SessionID) orders.Answer {
-	return n.order(orders.Request{Action: orders.EndSession, Session: s})
+func (n *node) endSession(s proto.SessionID) adminaction.Answer {
+	return n.order(adminaction.Request{Action: adminaction.EndSession, Session: s})
 }
 
-func limitOf(identity string, d proto.Millis) orders.Request {
-	return orders.Request{
-		Action: orders.SetLimit,
-		Client: orders.Client{Identity: identity},
-		Rates:  orders.Rates{Requests: 5},
+func limitOf(identity string, d proto.Millis) adminaction.Request {
+	return adminaction.Request{
+		Action: adminaction.SetLimit,
+		Client: adminaction.Client{Identity: identity},
+		Rates:  adminaction.Rates{Requests: 5},
 		For:    d,
 	}
 }
@@ -56,7 +56,7 @@ func TestEndedSessionIsCutOffAndExpiresAfterItsTimeout(t *testing.T) {
 		for _, asked := range []proto.ServerID{1, 2, 3, 4} {
 			e := servingCluster(t, "vvvo", timing)
 			c := e.nodes[1].connect()
-			assert.Equal(t, orders.Answer{Timeout: 30_000}, e.nodes[asked].endSession(c.Session))
+			assert.Equal(t, adminaction.Answer{Timeout: 30_000}, e.nodes[asked].endSession(c.Session))
 			e.nodes[1].wantSent("after the order", c, "createSession", "end")
 
 			e.pass(20_000)
@@ -69,7 +69,7 @@ func TestEndedSessionIsCutOffAndExpiresAfterItsTimeout(t *testing.T) {
 			e.wantAfter("the expiry", 10_000, 14_000, func() bool { return n.r.Sessions().Len() == 0 })
 			assert.Equal(t, proto.ErrSessionExpired, n.lastAnswer(n.tryResume(c.Session)).Err)
 			e.pass(tickTime)
-			assert.Nil(t, n.r.Tree().Lookup(orders.Path), "the znode without orders")
+			assert.Nil(t, n.r.Tree().Lookup(adminaction.Path), "the znode without orders")
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestLimitsAreReplacedLiftedAndEnd(t *testing.T) {
 	n.order(limitOf("bob", 600_000))
 	require.Len(t, n.r.Orders().Limits, 2)
 
-	lift := orders.Request{Action: orders.LiftLimit, Client: orders.Client{Identity: "bob"}}
+	lift := adminaction.Request{Action: adminaction.LiftLimit, Client: adminaction.Client{Identity: "bob"}}
 	assert.Empty(t, n.order(lift).Refusal)
 	assert.Equal(t, `identity "bob" has no rate limit`, n.order(lift).Refusal)
 	e.wantAfter("the end", 5000, 5000+tickTime, func() bool { return n.r.Orders().Len() == 0 })
@@ -120,12 +120,12 @@ func TestRefusedOrders(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
 	s := n.connect().Session
-	assert.Empty(t, n.order(orders.Request{Action: orders.EndSession, Session: s, DryRun: true}).Refusal)
+	assert.Empty(t, n.order(adminaction.Request{Action: adminaction.EndSession, Session: s, DryRun: true}).Refusal)
 	assert.Zero(t, n.r.Orders().Len(), "the orders after a dry run")
-	stale := orders.Request{Action: orders.EndSession, Session: s, Path: "/lock"}
+	stale := adminaction.Request{Action: adminaction.EndSession, Session: s, Path: "/lock"}
 	assert.Contains(t, n.order(stale).Refusal, "no longer owns")
 	assert.Contains(t, n.endSession(7).Refusal, "does not exist")
-	assert.Contains(t, n.order(orders.Request{Action: "ban"}).Refusal, "does not know")
+	assert.Contains(t, n.order(adminaction.Request{Action: "ban"}).Refusal, "does not know")
 	for i := range 100 {
 		require.Empty(t, n.order(limitOf(fmt.Sprint(i), 600_000)).Refusal)
 		require.Empty(t, n.endSession(n.connect().Session).Refusal)
@@ -160,11 +160,11 @@ func TestClientsCannotWriteOrders(t *testing.T) {
 		got := n.lastAnswer(c)
 		assert.Equal(t, fmt.Sprint(op, proto.ErrNoAuth), fmt.Sprint(got.Op, got.Err))
 	}
-	acl := orders.ACL()[:1]
-	wantRefusal(proto.OpCreate, &proto.CreateRequest{Path: orders.Path, ACL: acl})
+	acl := adminaction.ACL()[:1]
+	wantRefusal(proto.OpCreate, &proto.CreateRequest{Path: adminaction.Path, ACL: acl})
 	n.order(limitOf("alice", 600_000))
-	wantRefusal(proto.OpSetData, &proto.SetDataRequest{Path: orders.Path, Version: -1})
-	wantRefusal(proto.OpSetACL, &proto.SetACLRequest{Path: orders.Path, ACL: acl, Version: -1})
-	wantRefusal(proto.OpDelete, &proto.PathVersion{Path: orders.Path, Version: -1})
-	wantRefusal(proto.OpCreate, &proto.CreateRequest{Path: orders.Path + "/a", ACL: acl})
+	wantRefusal(proto.OpSetData, &proto.SetDataRequest{Path: adminaction.Path, Version: -1})
+	wantRefusal(proto.OpSetACL, &proto.SetACLRequest{Path: adminaction.Path, ACL: acl, Version: -1})
+	wantRefusal(proto.OpDelete, &proto.PathVersion{Path: adminaction.Path, Version: -1})
+	wantRefusal(proto.OpCreate, &proto.CreateRequest{Path: adminaction.Path + "/a", ACL: acl})
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"slices"
 
-	"zebu/internal/idset"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica/internal/extension"
@@ -133,7 +132,7 @@ func (s sessionKeys) update() {
 		}
 	}
 	// Until a voter is in sync, it may have logged an id that was never committed.
-	if mayName && !idset.IsSubset(voters, s.leader.InSync()) {
+	if mayName && !voters.IsSubsetOf(s.leader.InSync()) {
 		return
 	}
 	s.leader.keysDecidedFor = configs

@@ -11,19 +11,19 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/data/survivor"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/repair"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // acceptLoss runs the command on a stopped member, and asks the members that run.
-func (m *restorable) acceptLoss() (*survivor.Report, error) {
-	o := survivor.Options{AcceptLoss: true, Ask: survivor.AskByElection}
-	return survivor.Recover(m.t.Context(), m.cfg, o)
+func (m *restorable) acceptLoss() (*repair.Report, error) {
+	o := repair.Options{AcceptLoss: true, Ask: repair.AskByElection}
+	return repair.Recover(m.t.Context(), m.cfg, o)
 }
 
 func (m *restorable) mustAcceptLoss() {
@@ -34,12 +34,12 @@ func (m *restorable) mustAcceptLoss() {
 }
 
 // awaitRemains waits until a member without a leader gives a report that ok accepts.
-func (m *restorable) awaitRemains(what string, ok func(*roster.RecoveryReport) bool) {
+func (m *restorable) awaitRemains(what string, ok func(*memberinfo.RecoveryReport) bool) {
 	m.t.Helper()
 	wait.Until(m.t, what, func() bool { r := m.Roster().Remains; return r != nil && ok(r) })
 }
 
-func waits(r *roster.RecoveryReport) bool { return r.Waits && !r.Joins }
+func waits(r *memberinfo.RecoveryReport) bool { return r.Waits && !r.Joins }
 
 // lagging returns three stopped members. The first has /a0, and the others also /b0.
 func lagging(t *testing.T) []*restorable {
@@ -201,7 +201,7 @@ func TestAllMembersHaveLostTheirKeys(t *testing.T) {
 		for _, m := range []*keyMember{a, b, c} {
 			require.NoError(t, os.RemoveAll(filepath.Join(m.cfg.DataDir, "version-2", "etcd")))
 		}
-		report, err := survivor.Recover(t.Context(), a.cfg, survivor.Options{AcceptLoss: true})
+		report, err := repair.Recover(t.Context(), a.cfg, repair.Options{AcceptLoss: true})
 		require.NoError(t, err)
 		require.Contains(t, report.KeysDamage, "rebuilt from the logs")
 		a.start()
@@ -269,16 +269,16 @@ func TestKeysAreCopiedOnlyFromAStoppedMember(t *testing.T) {
 		from, err := a.s.snapshots.history.Keys.CurrentDir()
 		require.NoError(t, err)
 		ctx, to := t.Context(), filepath.Join(t.TempDir(), "data")
-		require.Error(t, survivor.FromKeys(ctx, from, to, false), "beside the running server")
+		require.Error(t, repair.FromKeys(ctx, from, to, false), "beside the running server")
 		stopKeyMembers(a)
-		assert.ErrorContains(t, survivor.FromKeys(ctx, a.cfg.DataDir, to, false),
+		assert.ErrorContains(t, repair.FromKeys(ctx, a.cfg.DataDir, to, false),
 			"has no etcd keys")
-		assert.ErrorContains(t, survivor.FromKeys(ctx, from, filepath.Join(from, "x"), false),
+		assert.ErrorContains(t, repair.FromKeys(ctx, from, filepath.Join(from, "x"), false),
 			"inside")
-		require.NoError(t, survivor.FromKeys(ctx, from, to, true))
+		require.NoError(t, repair.FromKeys(ctx, from, to, true))
 		require.NoDirExists(t, to)
-		require.NoError(t, survivor.FromKeys(ctx, from, to, false))
-		assert.ErrorIs(t, survivor.FromKeys(ctx, from, to, false), os.ErrExist)
+		require.NoError(t, repair.FromKeys(ctx, from, to, false))
+		assert.ErrorIs(t, repair.FromKeys(ctx, from, to, false), os.ErrExist)
 	})
 }
 
@@ -300,7 +300,7 @@ func TestLossOfKeysAndLogsDoesNotOpenAccess(t *testing.T) {
 		stopKeyMembers(a, b, c)
 		require.NoError(t, os.RemoveAll(filepath.Join(a.cfg.DataDir, "version-2", "etcd")))
 		removeFiles(t, a.cfg.DataDir, "log.*")
-		_, err := survivor.Recover(t.Context(), a.cfg, survivor.Options{AcceptLoss: true})
+		_, err := repair.Recover(t.Context(), a.cfg, repair.Options{AcceptLoss: true})
 		assert.ErrorContains(t, err, "--accept-auth-loss")
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // TestNoEventsForUnreadableNodes checks that a client gets no events of nodes that it may

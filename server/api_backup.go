@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/data/backup"
 	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -23,6 +22,7 @@ import (
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/state"
 	"zebu/storage"
+	"zebu/storage/backup"
 )
 
 // backupAPI implements [backup.Source].

@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/state"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/zktest"
 )
 
 var operatorAddr, otherAddr = netip.MustParseAddr("127.0.0.7"), netip.MustParseAddr("127.0.0.8")

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/keyspace"
-	"zebu/status"
 	"zebu/zab"
 )
 

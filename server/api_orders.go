@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 
-	"zebu/internal/access/limit"
-	"zebu/internal/incident"
-	"zebu/internal/orders"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/security/audit"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/replica"
+	"zebu/server/clientlimit"
 )
 
 // Orders implements [optional.OrderTaker].
-func (s *Server) Orders() orders.List {
+func (s *Server) Orders() adminaction.List {
 	r := s.state.RLock()
 	defer s.state.RUnlock()
 	return r.Orders().Current(s.env.Clock().Wall, func(id proto.SessionID) bool {
@@ -29,25 +29,25 @@ func (s *Server) SessionOf(path string) (proto.SessionID, error) {
 	defer s.state.RUnlock()
 	node := r.Tree().Lookup(path)
 	if node == nil {
-		return 0, fmt.Errorf("%s does not exist", incident.Quote(path))
+		return 0, fmt.Errorf("%s does not exist", journal.Quote(path))
 	}
 	if _, exists := r.Sessions().Timeout(node.Owner()); !exists {
 		return 0, fmt.Errorf("%s is not an ephemeral node. The holder of a lock usually owns the "+
-			"child with the lowest number", incident.Quote(path))
+			"child with the lowest number", journal.Quote(path))
 	}
 	return node.Owner(), nil
 }
 
 // Order implements [optional.OrderTaker].
 func (s *Server) Order(
-	ctx context.Context, req orders.Request, by audit.Caller,
-) (orders.Answer, error) {
-	call, err := s.call(ctx, replica.Call{Kind: replica.Order, Text: orders.Encode(req)})
+	ctx context.Context, req adminaction.Request, by audit.Caller,
+) (adminaction.Answer, error) {
+	call, err := s.call(ctx, replica.Call{Kind: replica.Order, Text: adminaction.Encode(req)})
 	if err != nil {
-		return orders.Answer{}, errOrderUnconfirmed
+		return adminaction.Answer{}, errOrderUnconfirmed
 	}
-	a, err := orders.Decode[orders.Answer](call.Text)
-	switch warning := limit.Warning(a); {
+	a, err := adminaction.Decode[adminaction.Answer](call.Text)
+	switch warning := clientlimit.Warning(a); {
 	case err != nil:
 		return a, fmt.Errorf("the leader's response: %w", err)
 	case a.Refusal != "" && warning != "":
@@ -63,26 +63,26 @@ func (s *Server) Order(
 var errOrderUnconfirmed = errors.New("no leader confirmed the admin action, but it may still " +
 	"take effect. Check the ensemble with 'zebu status', and retry")
 
-func describeOrder(req orders.Request, by audit.Caller) incident.Event {
-	in := incident.Event{
-		Kind:    incident.Order,
+func describeOrder(req adminaction.Request, by audit.Caller) journal.Event {
+	in := journal.Event{
+		Kind:    journal.Order,
 		Routine: true,
 		Text:    "an administrator",
 		Facts:   map[string]string{"action": string(req.Action), "target": req.Target()},
 	}
 	if by.User != "" {
-		in.Text, in.Users = incident.Quote(by.User), []string{by.User}
+		in.Text, in.Users = journal.Quote(by.User), []string{by.User}
 	}
 	if by.IP != "" {
 		in.Text += " at " + by.IP
 	}
 	switch req.Action {
-	case orders.SetLimit:
+	case adminaction.SetLimit:
 		in.Text += fmt.Sprintf(" limited %v to %v, for %s",
-			req.Client, req.Rates, incident.Span(req.For))
-	case orders.LiftLimit:
+			req.Client, req.Rates, journal.Span(req.For))
+	case adminaction.LiftLimit:
 		in.Text += fmt.Sprintf(" removed the rate limit for %v", req.Client)
-	case orders.EndSession:
+	case adminaction.EndSession:
 		in.Session = req.Session.String()
 		in.Text += " requested termination of session " + in.Session
 	}

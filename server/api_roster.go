@@ -1,16 +1,16 @@
 package server
 
 import (
-	"zebu/internal/access/guard"
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
+	"zebu/server/httpaccess"
 )
 
 // AnnouncePorts sets the ports that this server names to the other members and to commands.
-func (s *Server) AnnouncePorts(p roster.Ports) { s.env.Ports.SetOwn(p) }
+func (s *Server) AnnouncePorts(p memberinfo.Ports) { s.env.Ports.SetOwn(p) }
 
 // Roster returns the members and their ports.
-func (s *Server) Roster() *roster.Roster {
+func (s *Server) Roster() *memberinfo.Roster {
 	q := &s.env.Config.Quorum
 	switch e := s.Ensemble(); {
 	case e != nil:
@@ -47,6 +47,6 @@ func (s *Server) isPublic(path string) bool {
 func (s *Server) hidesNamespaces() bool {
 	plain, secure := s.clients.Addrs()
 	isOpen := plain != nil || (secure != nil &&
-		!guard.ClientPort(s.env.Config, guard.AddrOf(secure), true).NeedsCertificate)
+		!httpaccess.ClientPort(s.env.Config, httpaccess.AddrOf(secure), true).NeedsCertificate)
 	return !isOpen || !s.isPublic("/")
 }

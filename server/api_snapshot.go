@@ -10,12 +10,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
-	"zebu/status"
 	"zebu/storage"
 )
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/clients"
@@ -14,7 +15,6 @@ import (
 	"zebu/server/internal/links"
 	"zebu/server/internal/state"
 	"zebu/session"
-	"zebu/status"
 	"zebu/storage"
 )
 

@@ -3,10 +3,10 @@ package server
 import (
 	"cmp"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
 )
 
 // Ensemble implements [status.Source].
@@ -30,7 +30,7 @@ func (a *statusAPI) Ensemble() *status.Ensemble {
 		ServesObservers: p.servesObservers,
 		SyncedObservers: p.learners.SyncedObservers,
 		TLS:             a.links.TLS(),
-		Priorities:      incident.WithServerNames(p.priorities),
+		Priorities:      journal.WithServerNames(p.priorities),
 	}
 	if p.serving && p.state == proto.Leading {
 		e.Leading = &status.Leading{

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // auditLines returns the lines of the audit log. It replaces the session ids, which are different

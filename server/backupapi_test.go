@@ -19,16 +19,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/conf"
-	"zebu/internal/data/backup"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
-	"zebu/server/internal/zktest"
+	"zebu/storage/backup"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 type sendBackup = func(context.Context, *backup.Request, *backup.Writer) error

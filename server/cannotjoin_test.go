@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // 'zebu status' prints the problems of a member that does not serve. Without them, the operator

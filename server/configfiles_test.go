@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // TestMemberWithReadOnlyConfiguration runs a member that cannot write to the directory of its

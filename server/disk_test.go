@@ -19,11 +19,11 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // startFaulty starts a server whose disk operations fail as fault determines. failed waits for the

@@ -1,6 +1,5 @@
 // Package server runs a [replica.Replica]: it connects the cores to clients, disks and other
-// servers. It is a part of the zebu server, and is not meant for other modules. Tests can start a
-// server with package zebutest.
+// servers. Tests can start a server with package zebutest.
 //
 // The package itself has the path of a write:
 //

@@ -14,11 +14,11 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/data/backup"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/backup"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/zktest"
 )
 
 // observeLogs returns an option that copies the lines of a logger at the default level.

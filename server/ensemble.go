@@ -6,13 +6,13 @@ import (
 	"runtime"
 	"time"
 
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/health"
 	"zebu/server/internal/links"
+	"zebu/storage/datadir"
+	"zebu/storage/replicastore"
 	"zebu/zab"
 )
 
@@ -45,7 +45,7 @@ type ensemble struct {
 	member    *replica.Member
 	links     *links.Set
 	fromLinks *links.Inbox
-	history   *persist.History
+	history   *replicastore.History
 	files     *datadir.ConfigFiles
 	service   *health.Service
 

@@ -6,11 +6,11 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/election"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
-	"zebu/status"
 	"zebu/zab"
 )
 
@@ -90,7 +90,7 @@ func (e *ensemble) publish() {
 	}
 	if p.state == proto.Leading && p.priorities != old.priorities && p.priorities != "" {
 		text := "priorities: " + p.priorities
-		e.env.Incidents.Record(incident.Event{Kind: incident.Priority, Text: text, Routine: true})
+		e.env.Incidents.Record(journal.Event{Kind: journal.Priority, Text: text, Routine: true})
 	}
 	if p.serving {
 		e.links.ForgetSpaceProblem()

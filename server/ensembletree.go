@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/persist"
 	"zebu/replica"
 	"zebu/server/internal/env"
+	"zebu/storage/datadir"
+	"zebu/storage/replicastore"
 )
 
 // The member compares its tree with those of the others (package compare of the replica). This file
@@ -66,7 +66,7 @@ func (t *treeReport) problem() string {
 
 // reportDiverged reports the files of a tree that was replaced, until the operator has removed
 // them. The repair itself is over too soon for anyone to notice. It reports whether there are any.
-func reportDiverged(e *env.Env, h *persist.History) bool {
+func reportDiverged(e *env.Env, h *replicastore.History) bool {
 	problem := ""
 	if kept := h.DivergedFiles(); len(kept) > 0 {
 		problem = "its history differed from that of other members, and was replaced. Clients may " +

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
 )
 
 // startObserved starts a member, and returns a function that finds its claims of quorum loss.

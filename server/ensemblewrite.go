@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/persist"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
+	"zebu/storage/replicastore"
 	"zebu/zab"
 )
 
@@ -77,7 +77,7 @@ func (e *ensemble) recordDigestMismatches() {
 // install replaces the history on disk with the leader's snapshot. diverged says that the old tree
 // differs from that of other members.
 func (e *ensemble) install(
-	img *replica.Image, staged *persist.OpenKeys, tail []replica.EtcdTxn, diverged bool,
+	img *replica.Image, staged *replicastore.OpenKeys, tail []replica.EtcdTxn, diverged bool,
 ) error {
 	e.log.calling.Stop() // this may take long on a healthy disk
 	// A snapshot of the previous state must not be finished later.
@@ -98,7 +98,7 @@ func (e *ensemble) install(
 
 // replaced reports to the member that its new state is durable. reread is what a truncation has
 // read back from the disk, or nil.
-func (e *ensemble) replaced(reread *replica.Replica, staged *persist.OpenKeys) error {
+func (e *ensemble) replaced(reread *replica.Replica, staged *replicastore.OpenKeys) error {
 	e.state.Lock()
 	defer e.state.Unlock()
 	e.member.Wrote(reread)

@@ -18,16 +18,16 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"zebu/backend"
 	"zebu/conf"
-	"zebu/internal/data/persist"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server/internal/zktest"
+	"zebu/storage/backend"
+	"zebu/storage/replicastore"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func etcdConfig(t *testing.T) *conf.Config {
@@ -111,7 +111,7 @@ func TestEtcdLost(t *testing.T) {
 			require.NoError(t, os.CopyFS(filepath.Join(root, "older"), os.DirFS(older)))
 			require.NoError(t, damage(root))
 			_, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
-			assert.ErrorAs(t, err, new(*persist.KeysError), "start")
+			assert.ErrorAs(t, err, new(*replicastore.KeysError), "start")
 			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
 				t.Error(err)
 			} else if lost := o.Etcd.Err != nil; lost != (name != "older") || o.Etcd.Dir == "" || o.Close() != nil {

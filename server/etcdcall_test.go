@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/must"
 	"zebu/mvcc"
+	"zebu/test/harness/must"
 )
 
 // countedViews is a storage that knows how many views are open.

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/replica"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // TestWriteInFlightWaitsUntilTimeout checks that silence of the leader does not end a write that

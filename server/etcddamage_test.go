@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"zebu/internal/data/backup"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
+	"zebu/storage/backup"
 )
 
 // TestDamagedValueStopsServer changes a value on the disk of a server that gets no writes. The

@@ -10,12 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/keyspace"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
 )
 
 // splitKeyMembers returns the leader and the followers.

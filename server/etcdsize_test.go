@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
 )
 
 // TestEtcdSize writes 40 MB and then compacts most of it. The reported size must always be that of

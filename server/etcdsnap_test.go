@@ -15,16 +15,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap/zaptest"
 
-	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/survivor"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
+	"zebu/internal/security/etcdauth"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
-	"zebu/server/internal/zktest"
+	"zebu/storage/datadir"
+	"zebu/storage/repair"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
+	"zebu/test/harness/zoocfg"
 )
 
 // keyMember is one of three members with the etcd API.
@@ -63,7 +63,7 @@ func startKeyMembers(t *testing.T, snapSync bool) (a, b, c *keyMember) {
 func (m *keyMember) start() {
 	m.t.Helper()
 	log := zaptest.NewLogger(m.t).Named(fmt.Sprint(m.cfg.Quorum.ServerID))
-	users, err := auth.New(auth.Options{})
+	users, err := etcdauth.New(etcdauth.Options{})
 	require.NoError(m.t, err)
 	m.s, m.stop = startWith(m.t,
 		Options{Config: m.cfg, Log: log, FS: unsynced, Authority: users.Authority})
@@ -286,7 +286,7 @@ func TestKeysWithoutTheirLog(t *testing.T) {
 				"want the member to say what the check says")
 			stopKeyMembers(m)
 		}
-		_, err := survivor.Recover(t.Context(), b.cfg, survivor.Options{AcceptLoss: true})
+		_, err := repair.Recover(t.Context(), b.cfg, repair.Options{AcceptLoss: true})
 		require.NoError(t, err)
 		a.start()
 		b.start()

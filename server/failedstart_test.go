@@ -10,7 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 func TestFailedStartClosesKeySpace(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // connectFor opens a session with a timeout in milliseconds.

@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/orders"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/proto/adminaction"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 const (
@@ -259,10 +259,10 @@ func closeBehindLargeReply(g *guarded, _ *slowClient) int {
 // limitAnotherAddress reads large znodes as the C client does. It sends no pings while it waits,
 // and gives up after two thirds of its timeout without a complete reply.
 func limitAnotherAddress(g *guarded, _ *slowClient) int {
-	g.order(orders.Request{
-		Action: orders.SetLimit,
-		Client: orders.Client{Address: "127.0.0.7"},
-		Rates:  orders.Rates{Requests: 20},
+	g.order(adminaction.Request{
+		Action: adminaction.SetLimit,
+		Client: adminaction.Client{Address: "127.0.0.7"},
+		Rates:  adminaction.Rates{Requests: 20},
 		For:    3_600_000,
 	})
 	wait.Until(g.t, "the limit applies", g.env.Limits.HasRates)
@@ -284,7 +284,7 @@ func terminateSlowHolder(g *guarded, _ *slowClient) int {
 	c.receive(2 * slowBurst)
 	var lock proto.Stat
 	lock.Decode(new(proto.NewDecoder(g.admin.Must(1, proto.OpExists, zktest.Read(c.lock, false)))))
-	g.order(orders.Request{Action: orders.EndSession, Session: lock.EphemeralOwner})
+	g.order(adminaction.Request{Action: adminaction.EndSession, Session: lock.EphemeralOwner})
 	began := time.Now()
 	wait.Until(g.t, "the end of its connection", c.isClosed.Load)
 	assert.Less(g.t, time.Since(began), inTransit)

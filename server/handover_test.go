@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func (s *Server) id() proto.ServerID { return s.env.Config.Quorum.ServerID }

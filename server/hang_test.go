@@ -17,11 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
@@ -29,9 +25,13 @@ import (
 	"zebu/server/internal/env"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
-	"zebu/server/internal/zktest"
-	"zebu/status"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
+	"zebu/test/harness/zoocfg"
 )
 
 // hangingServer is a server whose disk can hang.

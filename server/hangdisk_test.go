@@ -12,15 +12,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/status"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func (s *Server) hasProblem(text string) bool {

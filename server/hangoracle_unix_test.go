@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/wait"
 )
 
 // TestHangingOracle replaces the oracle's file by a pipe, whose reader waits for data.

@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/inbox"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // gatedHandler takes for each call as long as its gate is closed.

@@ -4,21 +4,21 @@ import (
 	"fmt"
 	"time"
 
-	"zebu/internal/checklist"
-	"zebu/internal/incident"
+	"zebu/conf/checklist"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 )
 
 // Incidents returns the journal of what has happened on this server.
-func (s *Server) Incidents() *incident.Journal { return s.env.Incidents }
+func (s *Server) Incidents() *journal.Journal { return s.env.Incidents }
 
 // ID returns the id of a member, or 0 for a standalone server.
 func (s *Server) ID() proto.ServerID { return proto.ServerID(reportedID(s.env.Config)) }
 
 // ExplainEtcdCall returns the stages of a call of the etcd API that has just ended.
-func (s *Server) ExplainEtcdCall(took time.Duration, writes bool) []incident.Stage {
+func (s *Server) ExplainEtcdCall(took time.Duration, writes bool) []journal.Stage {
 	now, rest := s.env.Now(), delay.Read
 	causes := []delay.Cause{delay.Paused, delay.Election, delay.Busy}
 	if writes {
@@ -33,22 +33,22 @@ func (s *Server) ExplainEtcdCall(took time.Duration, writes bool) []incident.Sta
 // recordStart records the start, and how the last run has ended. The loop does not run yet.
 func (s *Server) recordStart() {
 	r := s.loop.replica
-	in := incident.Event{
-		Kind: incident.Start,
+	in := journal.Event{
+		Kind: journal.Start,
 		Text: fmt.Sprintf("zebu %s started at zxid %v, with %s", s.version.Zebu, r.Applied(),
-			incident.Count(r.Sessions().Len(), "session")),
+			journal.Count(r.Sessions().Len(), "session")),
 		Routine: true,
 		Facts: map[string]string{
-			incident.UnfitFact: checklist.Encode(checklist.Unfit(s.env.Config)),
+			journal.UnfitFact: checklist.Encode(checklist.Unfit(s.env.Config)),
 		},
 	}
 	if s.loop.isMember() {
-		in.Facts[incident.ServerFact] = fmt.Sprint(s.ID())
+		in.Facts[journal.ServerFact] = fmt.Sprint(s.ID())
 	}
 	if addr := s.Addr(); addr != nil {
-		in.Facts[incident.ClientPortFact] = addr.String()
+		in.Facts[journal.ClientPortFact] = addr.String()
 	}
-	if last := s.env.Incidents.Latest(incident.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
+	if last := s.env.Incidents.Latest(journal.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
 		in.Routine = false
 		in.Text += "; the previous run, started at " + last[0].Time.Format(time.RFC3339) +
 			", did not shut down cleanly: it was killed, or the process or host crashed"
@@ -59,9 +59,9 @@ func (s *Server) recordStart() {
 // recordStop records why the server has stopped, and closes the journal.
 func (s *Server) recordStop(err error) {
 	s.env.Incidents.RecordOutage()
-	ran := incident.Span(s.env.Now())
-	in := incident.Event{
-		Kind:    incident.Stop,
+	ran := journal.Span(s.env.Now())
+	in := journal.Event{
+		Kind:    journal.Stop,
 		Text:    "shut down on request after " + ran,
 		Routine: err == nil,
 	}

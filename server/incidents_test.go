@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/server/internal/env"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // awaitJournalEvent waits for an event of a kind whose text contains all parts.
-func awaitJournalEvent(t *testing.T, s *Server, k incident.Kind, parts ...string) incident.Event {
+func awaitJournalEvent(t *testing.T, s *Server, k journal.Kind, parts ...string) journal.Event {
 	t.Helper()
-	var found incident.Event
+	var found journal.Event
 	wait.Until(t, string(k)+" with "+strings.Join(parts, ", "), func() bool {
 	next:
-		for _, found = range s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{k}}) {
+		for _, found = range s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{k}}) {
 			for _, part := range parts {
 				if !strings.Contains(found.Text, part) {
 					continue next
@@ -49,12 +49,12 @@ func TestSlowWriteNamesTheDisk(t *testing.T) {
 		})
 		open()
 		c.Reply()
-		in := awaitJournalEvent(t, h.Server, incident.SlowRequest, "create /slow from 127.0.0.1:",
+		in := awaitJournalEvent(t, h.Server, journal.SlowRequest, "create /slow from 127.0.0.1:",
 			"(ann)")
 		assert.Equal(t, "disk", in.Facts["stage"])
 		assert.GreaterOrEqual(t, in.Millis, proto.Millis(250))
 		assert.Equal(t, "/slow", in.Paths[0])
-		awaitJournalEvent(t, h.Server, incident.SlowDisk, "the transaction log", "dataLogDir")
+		awaitJournalEvent(t, h.Server, journal.SlowDisk, "the transaction log", "dataLogDir")
 	})
 }
 
@@ -67,22 +67,22 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 		c := zktest.Dial(t, s)
 		id := c.Connect(1).SessionID.String()
 		c.Auth("digest", "ann:secret")
-		awaitJournalEvent(t, s, incident.SessionExpired, id, "(ann)", "timeout is 4.0 s",
+		awaitJournalEvent(t, s, journal.SessionExpired, id, "(ann)", "timeout is 4.0 s",
 			"open but idle")
 		require.NoError(t, stop())
 
 		s, _ = startServer(t, cfg)
 		awaitServing(t, s)
 		wait.Until(t, "the start", func() bool {
-			return s.Incidents().Latest(incident.LastRun)[0].Kind == incident.Start
+			return s.Incidents().Latest(journal.LastRun)[0].Kind == journal.Start
 		})
 		var kinds []string
-		q := incident.Query{
-			Kinds: []incident.Kind{incident.Start, incident.Stop, incident.SessionExpired},
+		q := journal.Query{
+			Kinds: []journal.Kind{journal.Start, journal.Stop, journal.SessionExpired},
 		}
 		for _, in := range s.Incidents().Latest(q) {
 			kinds = append(kinds, string(in.Kind))
-			assert.Equal(t, in.Kind == incident.SessionExpired, in.IsProblem(), "%+v", in)
+			assert.Equal(t, in.Kind == journal.SessionExpired, in.IsProblem(), "%+v", in)
 		}
 		assert.Equal(t, "start session-expired stop start", strings.Join(kinds, " "))
 	})

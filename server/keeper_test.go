@@ -15,7 +15,7 @@ import (
 
 	"zebu/conf"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // fields is a record that is written field by field. The tests spell out Keeper's records and

@@ -1,33 +1,33 @@
 package server
 
 import (
-	"zebu/internal/access/limit"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/server/clientlimit"
 )
 
 // Limits returns the limits for clients, which both APIs share.
-func (a *etcdAPI) Limits() *limit.Limiter { return a.env.Limits }
+func (a *etcdAPI) Limits() *clientlimit.Limiter { return a.env.Limits }
 
 // reportEphemerals reports the writes that have exceeded the limit of ephemeral nodes.
 func (l *loop) reportEphemerals() {
 	for _, over := range l.replica.TakeOverLimit() {
-		who := limit.Who{Session: over.Session, IDs: over.IDs}
+		who := clientlimit.Who{Session: over.Session, IDs: over.IDs}
 		for _, id := range over.IDs {
 			if id.Scheme == "ip" {
 				who.Addr = id.ID
 			}
 		}
-		l.env.Limits.Ephemerals.Report(&who, limit.Refused)
+		l.env.Limits.Ephemerals.Report(&who, clientlimit.Refused)
 	}
 }
 
 // reportExhausted reports the nodes below which a sequential create was refused.
 func (l *loop) reportExhausted() {
 	for _, path := range l.replica.TakeExhausted() {
-		l.env.Incidents.RecordRepeated(incident.Limit, "", path, func() incident.Event {
-			return incident.Event{
+		l.env.Incidents.RecordRepeated(journal.Limit, "", path, func() journal.Event {
+			return journal.Event{
 				Paths: []string{path},
-				Text: incident.Quote(path) + " has used up its sequence numbers, so sequential " +
+				Text: journal.Quote(path) + " has used up its sequence numbers, so sequential " +
 					"creates fail: stop its clients and recreate it, or use another path " +
 					"(docs/reference/recipes.md#sequence-number-exhaustion)",
 			}

@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/access/limit"
-	"zebu/internal/dev/wait"
-	"zebu/internal/incident"
-	"zebu/internal/orders"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/security/audit"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/proto/adminaction"
+	"zebu/server/clientlimit"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 	"zebu/znode"
 )
 
@@ -45,8 +45,8 @@ func requireCodes(t *testing.T, c *zktest.Client, requests [][]byte, want ...pro
 func requireLimitEvent(t *testing.T, s *Server, want string) {
 	t.Helper()
 	wait.Until(t, "an event with "+want, func() bool {
-		all := s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{incident.Limit}})
-		return slices.ContainsFunc(all, func(in incident.Event) bool {
+		all := s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
+		return slices.ContainsFunc(all, func(in journal.Event) bool {
 			return strings.Contains(in.Text, want) && strings.Contains(in.Text, "127.0.0.1")
 		})
 	})
@@ -105,18 +105,18 @@ func TestRateRefusesInOrder(t *testing.T) {
 func TestOrderedLimitDelaysItsRefusals(t *testing.T) {
 	s := startLimited(t, conf.ClientLimits{})
 	c := newClient(t, s)
-	_, err := s.Order(t.Context(), orders.Request{
-		Action: orders.SetLimit,
-		Client: orders.Client{Address: "127.0.0.1"},
-		Rates:  orders.Rates{Bytes: 1},
+	_, err := s.Order(t.Context(), adminaction.Request{
+		Action: adminaction.SetLimit,
+		Client: adminaction.Client{Address: "127.0.0.1"},
+		Rates:  adminaction.Rates{Bytes: 1},
 		For:    3_600_000,
 	}, audit.Caller{})
 	require.NoError(t, err)
 	wait.Until(t, "the limit applies", s.env.Limits.HasRates)
 	c.Must(1, proto.OpSetData, zktest.Set("/", make([]byte, 10_000)))
 	begin := time.Now()
-	requireCodes(t, c, [][]byte{existsWatch(2, "/")}, limit.ErrRate)
-	require.GreaterOrEqual(t, time.Since(begin), limit.MaxDelay, "the time until the refusal")
+	requireCodes(t, c, [][]byte{existsWatch(2, "/")}, clientlimit.ErrRate)
+	require.GreaterOrEqual(t, time.Since(begin), clientlimit.MaxDelay, "the time until the refusal")
 }
 
 func TestRepliesCountAsBytes(t *testing.T) {
@@ -205,9 +205,9 @@ func TestUsedUpSequenceIsRefusedAndRecorded(t *testing.T) {
 	})
 	code, _ := c.Call(2, proto.OpCreate, zktest.Create("/locks/a-", proto.EphemeralSequential))
 	require.Equal(t, proto.ErrBadArguments, code)
-	var events []incident.Event
+	var events []journal.Event
 	wait.Until(t, "an event", func() bool {
-		events = s.Incidents().Latest(incident.Query{Kinds: []incident.Kind{incident.Limit}})
+		events = s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
 		return len(events) > 0
 	})
 	require.Equal(t, []string{"/locks"}, events[0].Paths)

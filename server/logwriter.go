@@ -7,20 +7,20 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/persist"
-	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/server/admission"
 	"zebu/server/internal/delay"
 	"zebu/server/internal/env"
 	"zebu/storage"
+	"zebu/storage/replicastore"
 )
 
 // logWriter is the goroutine that does the jobs of the [logQueue], in order.
 type logWriter struct {
 	env     *env.Env
-	history *persist.History
+	history *replicastore.History
 	queue   *logQueue
 	turns   *admission.Scheduler
 	// finished returns the jobs to the loop. It has room for all batches, so that the log writer

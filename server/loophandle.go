@@ -5,9 +5,9 @@ import (
 	"runtime"
 	"sync/atomic"
 
-	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/server/internal/env"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/links"

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/datadir"
+	"zebu/test/harness/zktest"
 )
 
 func removeFiles(t *testing.T, dir, pattern string) {

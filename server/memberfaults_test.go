@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/filenames"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // startBroken starts a member on which an operation fails for the files with a name, once it has
@@ -27,7 +27,7 @@ import (
 func (m *restorable) startBroken(failing vfs.Op, name string) (awaitFailure func()) {
 	var started atomic.Bool
 	fsys := vfs.NewFaulty(unsynced, func(op vfs.Op, path string) *vfs.Fault {
-		isNamed := strings.HasPrefix(files.Original(filepath.Base(path)), name)
+		isNamed := strings.HasPrefix(filenames.Original(filepath.Base(path)), name)
 		if started.Load() && op == failing && isNamed {
 			return &vfs.Fault{Err: syscall.EIO}
 		}

@@ -6,10 +6,10 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/datadir"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/storage/backup"
+	"zebu/storage/datadir"
 )
 
 // These functions work on the data directory of a server that is not running.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 func TestOperationCounters(t *testing.T) {

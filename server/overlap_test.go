@@ -14,14 +14,14 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/persist"
-	"zebu/internal/dev/level"
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/datadir"
+	"zebu/storage/filenames"
+	"zebu/storage/replicastore"
+	"zebu/test/harness/level"
+	"zebu/test/harness/zktest"
 )
 
 // TestWritesDuringASnapshot lets clients write during each sync that a snapshot needs: those that
@@ -48,7 +48,7 @@ func writeDuringSnapshot(t *testing.T, cutAt int) (reached bool) {
 	var isWriting atomic.Bool
 	inSync, goOn := make(chan struct{}), make(chan struct{})
 	pause := func(name string) {
-		isOwn := strings.HasPrefix(name, cfg.DataDir) && filepath.Base(name) != files.HistoryEndCopy
+		isOwn := strings.HasPrefix(name, cfg.DataDir) && filepath.Base(name) != filenames.HistoryEndCopy
 		if isOwn && isWriting.Load() {
 			inSync <- struct{}{}
 			<-goOn
@@ -126,7 +126,7 @@ func (s *Server) beginSnapshotAmid(t *testing.T, write func()) (written chan str
 // as long as the logs have the difference.
 func (m *machine) checkClaims(t *testing.T, cfg *conf.Config) {
 	t.Helper()
-	keys, err := persist.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop()).OpenCurrent()
+	keys, err := replicastore.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop()).OpenCurrent()
 	require.NoError(t, err)
 	defer keys.Close()
 	for _, name := range []string{"keysSynced", filepath.Join("etcd", "CURRENT")} {

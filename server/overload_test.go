@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/sys/admission"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/server/admission"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // TestLightClientPassesAFlood stops the leader while a client of a follower sends large writes.

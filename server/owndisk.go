@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -54,17 +54,17 @@ func (e *ensemble) publishDisk() {
 	}
 	e.diskHangs.Store(hangs)
 	if !hangs {
-		e.env.Incidents.Record(incident.Event{
-			Kind:    incident.SlowDisk,
+		e.env.Incidents.Record(journal.Event{
+			Kind:    journal.SlowDisk,
 			Text:    "transaction log writes resumed",
 			Routine: true,
 		})
 		return
 	}
 	took := e.log.writing(e.now)
-	e.env.Incidents.Record(incident.Event{
-		Kind: incident.SlowDisk,
-		Text: "a write to the transaction log has not finished for " + incident.Span(took) +
+	e.env.Incidents.Record(journal.Event{
+		Kind: journal.SlowDisk,
+		Text: "a write to the transaction log has not finished for " + journal.Span(took) +
 			": this server disconnects its clients and will not lead; check the disk of dataLogDir",
 		Millis: took,
 	})

@@ -21,17 +21,17 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // backgroundTasks are what a server does again and again without a request for it. Each function
@@ -420,10 +420,10 @@ func awaitAuditLine(t *testing.T, s *busyServer) {
 
 func awaitEventInFile(t *testing.T, s *busyServer) {
 	text := newName()
-	s.env.Incidents.Record(incident.Event{Kind: incident.Damage, Text: text, Routine: true})
+	s.env.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
 	wait.Until(t, "the incident in the file", func() bool {
-		all, _ := incident.ReadFile(s.env.Config.DataDir, incident.Query{})
-		return slices.ContainsFunc(all, func(in incident.Event) bool { return in.Text == text })
+		all, _ := journal.ReadFile(s.env.Config.DataDir, journal.Query{})
+		return slices.ContainsFunc(all, func(in journal.Event) bool { return in.Text == text })
 	})
 }
 
@@ -443,7 +443,7 @@ func TestKeysAreStoredAfterEachPause(t *testing.T) {
 
 func TestWatchdogNoticesEachStall(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		stalls := incident.Query{Kinds: []incident.Kind{incident.Stall}}
+		stalls := journal.Query{Kinds: []journal.Kind{journal.Stall}}
 		member := memberConfig(t)
 		member.Etcd.Addr = conf.Address("127.0.0.1", 0)
 		for _, cfg := range []*conf.Config{etcdConfig(t), member} {

@@ -18,13 +18,13 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/storage/datadir"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // machine simulates the disk of a server in a power failure. Logs and snapshots are in memory and

@@ -19,17 +19,17 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/files"
-	"zebu/internal/sys/admission"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/server/internal/inbox"
-	"zebu/server/internal/zktest"
+	"zebu/storage/filenames"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // The tests in this file spell out the limits of the table "Queues" in ARCHITECTURE.md.
@@ -52,7 +52,7 @@ func newGated(t *testing.T, cfg *conf.Config) *gatedServer {
 		case op != vfs.OpWrite:
 		case isLog(name):
 			g.logs.Pass()
-		case strings.HasPrefix(files.Original(name), files.Snapshot):
+		case strings.HasPrefix(filenames.Original(name), filenames.Snapshot):
 			g.snapshot.Pass()
 		case strings.Contains(name, "currentEpoch"):
 			g.epoch.Pass()

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // TestLongListDuringChanges lists many children with a watch while another client changes them.

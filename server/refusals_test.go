@@ -13,20 +13,20 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/conf"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
-	"zebu/internal/files"
-	"zebu/internal/orders"
 	"zebu/internal/security/audit"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/replica"
 	"zebu/server/internal/health"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
+	"zebu/storage/backup"
+	"zebu/storage/datadir"
+	"zebu/storage/filenames"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 	"zebu/zab"
 )
 
@@ -37,7 +37,7 @@ func TestCallsThatNoLeaderAnswersFail(t *testing.T) {
 		calls := append(slices.Clone(loopCalls), loopCall{
 			name: "Order",
 			call: func(ctx context.Context, s *Server) error {
-				end := orders.Request{Action: orders.EndSession, Session: 1}
+				end := adminaction.Request{Action: adminaction.EndSession, Session: 1}
 				return errorOnly(s.Order(ctx, end, audit.Caller{}))
 			},
 		}, loopCall{
@@ -150,7 +150,7 @@ func TestDisputedKeysAreNotServedEvenAfterARestart(t *testing.T) {
 
 // With a guessed configuration, it could form a quorum that does not overlap with the real one.
 func TestMemberDoesNotStartWithACorruptConfiguration(t *testing.T) {
-	for _, name := range []string{files.CommittedConfig, files.LastSeenConfig} {
+	for _, name := range []string{filenames.CommittedConfig, filenames.LastSeenConfig} {
 		memnet.Run(t, name, func(t *testing.T) {
 			cfg := newRestorables(t, "reconfigEnabled=true")[0].cfg
 			dir := datadir.VersionDir(cfg.DataDir)

@@ -6,9 +6,9 @@ import (
 	"net"
 	"testing"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
 	"zebu/internal/sys/sock"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
 )
 
 // startRelay returns a port whose connections it forwards to another one. It calls before with all

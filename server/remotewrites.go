@@ -1,8 +1,8 @@
 package server
 
 import (
-	"zebu/internal/sys/admission"
 	"zebu/proto"
+	"zebu/server/admission"
 )
 
 const (

@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
-	"zebu/internal/data/datadir"
-	"zebu/internal/sys/metrics"
+	"zebu/conf/jaas"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
-	"zebu/status"
+	"zebu/storage/datadir"
 	"zebu/znode"
 )
 

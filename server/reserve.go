@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
 	"zebu/internal/sys/vfs"
 	"zebu/server/internal/env"
+	"zebu/storage/datadir"
 )
 
 // This file has the reserves, and the way out of a full disk. snapshotspace.go explains the rules.

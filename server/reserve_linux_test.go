@@ -18,14 +18,14 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // quotaFS limits the files of a directory and the reserve, while the disk shows ample space.

@@ -7,11 +7,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"zebu/internal/data/datadir"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/zktest"
 )
 
 // sessionless is a state without its sessions.

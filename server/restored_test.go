@@ -13,15 +13,15 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/survivor"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/storage/repair"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
+	"zebu/test/harness/zoocfg"
 	"zebu/znode"
 )
 
@@ -418,7 +418,7 @@ func TestMemberThatStaysOutsideCanBeRecovered(t *testing.T) {
 		wait.Until(t, "the record", func() bool { return late.filesHave("voters", "outside") })
 
 		stopAll(all...)
-		_, err := survivor.Recover(t.Context(), late.cfg, survivor.Options{})
+		_, err := repair.Recover(t.Context(), late.cfg, repair.Options{})
 		require.NoError(late.t, err)
 		late.cfg, err = conf.Load(conf.Options{File: filepath.Join(late.cfg.DataDir, "zoo.cfg")})
 		require.NoError(late.t, err)

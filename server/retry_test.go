@@ -13,14 +13,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"zebu/gateway"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
 	"zebu/mvcc"
 	"zebu/replica"
+	"zebu/server/gateway"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/zktest"
 )
 
 // gatewayNode adapts a server for the gateway, as package daemon does.

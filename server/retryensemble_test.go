@@ -18,14 +18,14 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"zebu/gateway"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
 	"zebu/internal/sys/sock"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
+	"zebu/server/gateway"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/zktest"
 )
 
 // goClientOf starts a gateway for a server, and returns etcd's client for it.

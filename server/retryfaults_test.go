@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
 )
 
 // writeFault interrupts writes in flight.

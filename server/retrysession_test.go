@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // faultSession is a ZooKeeper client of a [writeRun]. Like kazoo, it counts its requests from 1 on

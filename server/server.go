@@ -9,26 +9,26 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/access/guard"
-	"zebu/internal/client/roster"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/inuse"
-	"zebu/internal/data/persist"
-	"zebu/internal/etcd/peerport"
-	"zebu/internal/incident"
-	"zebu/internal/optional"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/internal/security/audit"
-	"zebu/internal/sys/metrics"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
+	"zebu/server/httpaccess"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
+	"zebu/server/internal/optional"
 	"zebu/server/internal/state"
 	"zebu/server/internal/visitor"
-	"zebu/status"
 	"zebu/storage"
+	"zebu/storage/backup"
+	"zebu/storage/inuse"
+	"zebu/storage/replicastore"
+	"zebu/transport/peerport"
 )
 
 // Options are the arguments of [New].
@@ -41,7 +41,7 @@ type Options struct {
 	// Authority is passed on in [mvcc.Options]. If it is nil, the etcd API has no users.
 	Authority func(*mvcc.Store) (mvcc.Authority, error)
 	// Keys, if it is set, is the key space of the data directory, already opened with Authority.
-	Keys *persist.OpenKeys
+	Keys *replicastore.OpenKeys
 	// PeerPort, if it is set, replaces the election port and the quorum port.
 	PeerPort *peerport.Port
 	// BeforeListen, if it is set, is called when the state is restored and no port is open yet.
@@ -169,10 +169,10 @@ func New(opt Options) (*Server, error) {
 }
 
 // makeParts creates the parts that every server has.
-func (s *Server) makeParts(files *persist.History, r *persist.Recovered, writer *logWriter) {
+func (s *Server) makeParts(files *replicastore.History, r *replicastore.Recovered, writer *logWriter) {
 	handle := newLoopHandle(s.env)
 	writer.turns = handle.turns
-	r.Replica.KeepEndings(incident.MaxNames)
+	r.Replica.KeepEndings(journal.MaxNames)
 	s.state = state.New(r.Replica)
 	s.progress = health.NewProgress(s.env, tickInterval(s.env.Config.TickTime))
 	s.state.Stalled = s.progress.ConfirmStall
@@ -362,7 +362,7 @@ func (s *Server) AuditLog() *audit.Logger { return s.security.Audit.Logger() }
 
 // NewGuard returns the guard of the AdminServer. etcdPorts are the open ports of the etcd API. If
 // it is nil, the configuration determines them.
-func (s *Server) NewGuard(etcdPorts []guard.Port) *guard.Guard {
+func (s *Server) NewGuard(etcdPorts []httpaccess.Port) *httpaccess.Guard {
 	return visitor.NewGuard(visitor.Inspector{
 		Config:       s.env.Config,
 		State:        s.state,
@@ -384,7 +384,7 @@ var (
 	_ optional.OrderTaker      = (*Server)(nil)
 	_ optional.GuardSource     = (*Server)(nil)
 	_ optional.IncidentSource  = (*Server)(nil)
-	_ roster.Source            = (*Server)(nil)
+	_ memberinfo.Source        = (*Server)(nil)
 	_ status.ConnectionShedder = (*Server)(nil)
 	_ status.LeaderMover       = (*Server)(nil)
 	_ status.SubjectAuthorizer = (*Server)(nil)

@@ -12,11 +12,11 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/zktest"
 )
 
 // productionTimeouts are those of the sample zoo.cfg.

@@ -3,9 +3,9 @@ package server
 import (
 	"testing"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // After a reconnect of many clients, a connection may wait long for its turn at setWatches. The

@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/sizes"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/sizes"
+	"zebu/test/harness/zktest"
 	"zebu/znode"
 )
 

@@ -17,14 +17,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/wait"
-	"zebu/internal/orders"
+	"zebu/internal/monitor/status"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/proto/adminaction"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // This file has the servers and clients of guards_test.go. They run in virtual time, where a
@@ -113,7 +113,7 @@ func (g *guarded) connect(timeout int32) *zktest.Client {
 	return c
 }
 
-func (g *guarded) order(r orders.Request) {
+func (g *guarded) order(r adminaction.Request) {
 	_, err := g.Order(g.t.Context(), r, audit.Caller{})
 	require.NoError(g.t, err)
 }

@@ -10,19 +10,19 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
 	"zebu/storage"
+	"zebu/storage/replicastore"
 	"zebu/znode"
 )
 
 // snapshotter writes the snapshots of a server, and removes old ones.
 type snapshotter struct {
 	env     *env.Env
-	history *persist.History
+	history *replicastore.History
 
 	freeBytes func(dir string) int64 // vfs.FreeBytes, except in tests
 	largeLogs int64                  // defaultLargeLogs, except in tests
@@ -50,7 +50,7 @@ type snapshotter struct {
 }
 
 // newSnapshotter returns the snapshotter of a server that has recovered a state.
-func newSnapshotter(e *env.Env, h *persist.History, r *persist.Recovered) *snapshotter {
+func newSnapshotter(e *env.Env, h *replicastore.History, r *replicastore.Recovered) *snapshotter {
 	s := &snapshotter{
 		env:       e,
 		history:   h,
@@ -138,9 +138,9 @@ func (s *snapshotter) write(img storage.Image) (storage.SnapshotInfo, error) {
 	return info, err
 }
 
-// install replaces the history with img; see [persist.History.Install]. The caller holds mu.
+// install replaces the history with img; see [replicastore.History.Install]. The caller holds mu.
 func (s *snapshotter) install(
-	img *replica.Image, keys *persist.OpenKeys, tail []replica.EtcdTxn,
+	img *replica.Image, keys *replicastore.OpenKeys, tail []replica.EtcdTxn,
 ) error {
 	start := time.Now()
 	s.newestExtra = ""

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 func TestLargeTreeNeedsOneToTwoTimesItsSizeInLog(t *testing.T) {

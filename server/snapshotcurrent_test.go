@@ -13,12 +13,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // snapshotKind takes a snapshot, and returns the zxid up to which it has the writes.

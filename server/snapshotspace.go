@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/backend"
 	"zebu/conf"
-	"zebu/internal/data/datadir"
 	"zebu/server/internal/env"
+	"zebu/storage/backend"
+	"zebu/storage/datadir"
 )
 
 // Logs can be purged only up to a snapshot. With large transactions or a small disk, the disk would

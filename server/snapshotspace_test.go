@@ -14,13 +14,13 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
 	"zebu/server/internal/env"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/level"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func TestLogBudget(t *testing.T) {

@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/metrics"
 	"zebu/internal/security/certs"
-	"zebu/internal/security/certs/certstest"
-	"zebu/internal/sys/metrics"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // TestNamespaceMetrics checks that failed requests are not counted and the operations of a

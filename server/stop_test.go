@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func copyDir(t *testing.T, from, to string) {

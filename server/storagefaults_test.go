@@ -15,16 +15,16 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/filenames"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 func TestRestoreWaitsForTheLog(t *testing.T) {
@@ -59,7 +59,7 @@ func TestRestoreThatCannotBeWrittenStopsTheServer(t *testing.T) {
 		var broken atomic.Bool
 		cfg := zktest.Config(t)
 		s, failed := startFaulty(t, cfg, func(op vfs.Op, name string) *vfs.Fault {
-			isSnapshot := strings.HasPrefix(files.Original(filepath.Base(name)), files.Snapshot)
+			isSnapshot := strings.HasPrefix(filenames.Original(filepath.Base(name)), filenames.Snapshot)
 			if broken.Load() && op == vfs.OpWrite && isSnapshot {
 				return &vfs.Fault{Err: syscall.EIO}
 			}

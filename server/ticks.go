@@ -3,13 +3,13 @@ package server
 import (
 	"time"
 
-	"zebu/internal/looprules"
 	"zebu/proto"
+	"zebu/replica"
 	"zebu/server/internal/env"
 )
 
 // minTick is the shortest time between two ticks.
-const minTick = time.Duration(looprules.MinTick) * time.Millisecond
+const minTick = time.Duration(replica.MinTick) * time.Millisecond
 
 // ticks is the ticker of the loop. Its interval becomes shorter than usual while containers or TTL
 // nodes must be removed sooner.
@@ -23,7 +23,7 @@ type ticks struct {
 
 // tickInterval returns the longest time between two ticks.
 func tickInterval(tickTime proto.Millis) time.Duration {
-	return env.Duration(looprules.TickInterval(tickTime))
+	return env.Duration(replica.TickInterval(tickTime))
 }
 
 func newTicks(tickTime proto.Millis) *ticks {

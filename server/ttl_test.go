@@ -10,11 +10,11 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/dev/memnet"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/memnet"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
+	"zebu/test/harness/zoocfg"
 )
 
 // memberConfig returns the configuration of an ensemble with one server.

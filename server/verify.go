@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/sys/vfs"
 	"zebu/server/internal/env"
 	"zebu/storage"
@@ -98,10 +98,10 @@ func (v *verifier) pass() (isPending bool) {
 func recordDamage(e *env.Env, damage string) {
 	e.Metrics.DamageFound.Inc()
 	text := "detected corruption: " + damage
-	e.Incidents.Record(incident.Event{Kind: incident.Damage, Text: text})
+	e.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text})
 }
 
 func recordRepair(e *env.Env, text string) {
 	e.Metrics.DamageRepaired.Inc()
-	e.Incidents.Record(incident.Event{Kind: incident.Damage, Text: text, Routine: true})
+	e.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/data/datadir"
-	"zebu/internal/incident"
-	"zebu/server/internal/zktest"
+	"zebu/internal/monitor/journal"
+	"zebu/storage/datadir"
+	"zebu/test/harness/zktest"
 )
 
 // Without the repair, a standalone server would not start again.
@@ -56,7 +56,7 @@ func TestRunningServerRepairsItsLog(t *testing.T) {
 	found, _, err := dial(t, s).Exists("/a")
 	assert.True(t, found, "/a exists")
 	assert.NoError(t, err, "/a exists")
-	events, err := incident.ReadFile(cfg.DataDir, incident.Query{Kinds: []incident.Kind{incident.Damage}})
+	events, err := journal.ReadFile(cfg.DataDir, journal.Query{Kinds: []journal.Kind{journal.Damage}})
 	assert.Len(t, events, 2)
 	assert.NoError(t, err)
 }

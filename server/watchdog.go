@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/delay"
@@ -66,8 +66,8 @@ func (w *watchdog) watchLateLoop() {
 		if w.Stalled() {
 			w.clients.CloseStalled()
 			if !stalled {
-				w.env.Incidents.Record(incident.Event{
-					Kind:   incident.Stall,
+				w.env.Incidents.Record(journal.Event{
+					Kind:   journal.Stall,
 					Text:   "this server is not serving clients: " + w.stallReason(),
 					Millis: now - began,
 				})
@@ -83,9 +83,9 @@ func (w *watchdog) watchLateLoop() {
 		}
 	}
 	if took := w.env.Now() - began; stalled {
-		w.env.Incidents.Record(incident.Event{
-			Kind:    incident.Stall,
-			Text:    "this server resumed after a stall of " + incident.Span(took),
+		w.env.Incidents.Record(journal.Event{
+			Kind:    journal.Stall,
+			Text:    "this server resumed after a stall of " + journal.Span(took),
 			Routine: true,
 			Millis:  took,
 		})

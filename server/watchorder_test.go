@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/level"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/zktest"
 )
 
 // watched is a node that a client reads and watches repeatedly.

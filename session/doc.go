@@ -1,7 +1,6 @@
 // Package session implements the state that servers keep for client sessions: the committed
 // sessions ([Table]), their expiry and owners ([Tracker]), and their ids ([IDs]) and passwords
 // ([Password], [Keys]).
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // The package takes no locks, does not sleep and reads no clock. Callers pass the time, which must
 // come from a monotonic clock except in [NewIDs].

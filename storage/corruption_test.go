@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/test/harness/level"
 )
 
 // memDisk returns a file system in memory.

@@ -1,7 +1,6 @@
 // Package storage stores the state of a server on disk, in ZooKeeper's formats: the transaction
 // log, snapshots and the epoch files. docs/protocol/files.md describes the formats. Apache
 // ZooKeeper 3.8 and 3.9 can use a directory that zebu has written, and vice versa.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // # Files
 //
@@ -74,7 +73,7 @@
 //
 // # The mark
 //
-// A trailer is lost together with the end of its log. So package internal/files/historyend records
+// A trailer is lost together with the end of its log. So package storage/historyend records
 // how far the history went, and gives Restore its verdict. The record does not count if
 // currentEpoch has a later epoch than its copy. Another program has then followed a new leader,
 // which may have truncated the history. Within one epoch, a leader sends again all that it

@@ -9,14 +9,14 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 const (
-	acceptedEpochName = files.AcceptedEpoch
-	currentEpochName  = files.CurrentEpoch
+	acceptedEpochName = filenames.AcceptedEpoch
+	currentEpochName  = filenames.CurrentEpoch
 )
 
 // AcceptedEpoch returns the last epoch that this server has accepted from a leader
@@ -26,7 +26,7 @@ func (s *Store) AcceptedEpoch() (proto.Epoch, error) { return s.readEpoch(accept
 // SetAcceptedEpoch writes the file acceptedEpoch. If it returns nil, the file is durable.
 func (s *Store) SetAcceptedEpoch(e proto.Epoch) error {
 	if err := s.renewLineage(e); err != nil {
-		return fmt.Errorf("rename the file %sEPOCH: %w", files.Ensemble, err)
+		return fmt.Errorf("rename the file %sEPOCH: %w", filenames.Ensemble, err)
 	}
 	return s.writeEpoch(acceptedEpochName, e)
 }

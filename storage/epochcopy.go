@@ -10,15 +10,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // This file keeps the copies of the epochs. The package documentation explains the rules.
 
 // copyPrefix begins the name of the copy of an epoch: copy.acceptedEpoch.5.
-const copyPrefix = files.Copy
+const copyPrefix = filenames.Copy
 
 // epochCheck is the result of comparing the epoch files with their copies.
 type epochCheck struct {

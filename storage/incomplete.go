@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/filenames"
 )
 
 // A member whose history is damaged must not vote until it has a leader's state. While its files
@@ -28,7 +28,7 @@ import (
 
 // DivergedPrefix takes the place of "damaged." after [Store.SetDiverged]. These files may have
 // acknowledged writes that no other server has, so no purge removes them.
-const DivergedPrefix = files.Diverged
+const DivergedPrefix = filenames.Diverged
 
 const divergedReason = "it differed from that of other members, and was being replaced"
 
@@ -52,7 +52,7 @@ func prefixFor(reason string) string {
 	if reason == divergedReason {
 		return DivergedPrefix
 	}
-	return files.Damaged
+	return filenames.Damaged
 }
 
 // IncompleteError reports that the history is marked as incomplete. See [Store.SetIncomplete].
@@ -109,7 +109,7 @@ func (s *Store) SetIncomplete(reason string) error {
 	return nil
 }
 
-func (s *Store) incompleteFile() string { return filepath.Join(s.snapDir, files.Incomplete) }
+func (s *Store) incompleteFile() string { return filepath.Join(s.snapDir, filenames.Incomplete) }
 
 // checkComplete returns an [IncompleteError] if the history is marked as incomplete.
 func (s *Store) checkComplete() error {
@@ -177,7 +177,7 @@ func (s *Store) renameCorrupt(prefix string) error {
 // unusedName returns an unused name with a prefix, for a file that leaves the history.
 func (s *Store) unusedName(prefix, path string) (string, error) {
 	dir, name := filepath.Split(path)
-	name = files.Aside(prefix, name)
+	name = filenames.Aside(prefix, name)
 	free := filepath.Join(dir, name)
 	for n := 2; ; n++ {
 		_, err := s.opt.FS.Stat(free)

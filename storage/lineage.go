@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // A member's lineage is a line and its checksum, in the file ensemble.EPOCH. The file is renamed
@@ -77,7 +77,7 @@ func (s *Store) renewLineage(e proto.Epoch) error {
 }
 
 func (s *Store) lineagePath(e proto.Epoch) string {
-	return filepath.Join(s.snapDir, fmt.Sprint(files.Ensemble, int64(e)))
+	return filepath.Join(s.snapDir, fmt.Sprint(filenames.Ensemble, int64(e)))
 }
 
 // lineageFiles returns the paths of the files, and the epoch of the first, which is the newest.
@@ -85,7 +85,7 @@ func (s *Store) lineagePath(e proto.Epoch) string {
 func (s *Store) lineageFiles() (paths []string, newest proto.Epoch, err error) {
 	names, err := s.opt.FS.ReadDir(s.snapDir)
 	for _, name := range names {
-		digits, isLineage := strings.CutPrefix(name, files.Ensemble)
+		digits, isLineage := strings.CutPrefix(name, filenames.Ensemble)
 		n, err := strconv.ParseUint(digits, 10, 63)
 		if !isLineage || err != nil {
 			continue

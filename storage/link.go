@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/files"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // This file keeps the links between logs. The package documentation explains them.
 
 const (
-	linkPrefix = files.Link
+	linkPrefix = filenames.Link
 	linkFormat = linkPrefix + "%x.%x.%x"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/historyend"
 )
 
 // padMargin is the distance to the end of the preallocated space at which more is allocated. It is

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 func zxids(first, last proto.Zxid) []proto.Zxid {

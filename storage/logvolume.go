@@ -4,10 +4,10 @@ import (
 	"io"
 	"path/filepath"
 
-	"zebu/internal/files"
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
+	"zebu/storage/historyend"
 )
 
 // firstSnapshotID is the dbid of a snapshot that [Options.IsNew] has written. ZooKeeper ignores it.
@@ -25,7 +25,7 @@ func MayHideLostLogs(fsys vfs.FS, snapDir string) bool {
 	}
 	s := Store{opt: Options{FS: fsys}, snapDir: snapDir}
 	epoch, _ := s.readEpochPair(currentEpochName)
-	content, err := s.read(filepath.Join(snapDir, files.HistoryEndCopy))
+	content, err := s.read(filepath.Join(snapDir, filenames.HistoryEndCopy))
 	if err != nil {
 		return len(snaps) > 1 || !epoch.agrees() || !isFirstSnapshot(fsys, snaps[0].path)
 	}

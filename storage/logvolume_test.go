@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/files"
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
+	"zebu/storage/historyend"
 )
 
 // writeHeaders writes files that have only a header or a mark. The epoch files have the epoch 2.
@@ -29,7 +29,7 @@ func markAt5(state historyend.State) []byte {
 }
 
 func TestMayHideLostLogs(t *testing.T) {
-	const mark = files.HistoryEndCopy
+	const mark = filenames.HistoryEndCopy
 	type dir = map[string][]byte
 	snapshot := func(id int64) []byte {
 		return (&proto.FileHeader{Magic: proto.SnapshotMagic, Version: 2, DBID: id}).Append(nil)

@@ -10,15 +10,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 const (
 	secondLog = "/data/version-2/log.b"
-	markName  = files.HistoryEnd
-	copyName  = files.HistoryEndCopy
+	markName  = filenames.HistoryEnd
+	copyName  = filenames.HistoryEndCopy
 )
 
 // twoLogs returns the running store of a member. Its second log has the transactions 11 to 20.

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/historyend"
 )
 
 func TestErrorAtOpeningAMarkIsNoDamage(t *testing.T) {

@@ -7,15 +7,15 @@ import (
 	"strconv"
 	"strings"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 const (
-	versionDir     = files.Version
-	logPrefix      = files.Log
-	snapshotPrefix = files.Snapshot
+	versionDir     = filenames.Version
+	logPrefix      = filenames.Log
+	snapshotPrefix = filenames.Snapshot
 )
 
 // dataFile is a log or a snapshot in a directory.
@@ -64,7 +64,7 @@ func parseName(path, prefix string) (dataFile, bool) {
 // temporary returns the path of a log or a snapshot while it is written. Open removes such files.
 func temporary(path string) string {
 	dir, name := filepath.Split(path)
-	return filepath.Join(dir, files.Aside(files.Temporary, name))
+	return filepath.Join(dir, filenames.Aside(filenames.Temporary, name))
 }
 
 // list returns the logs or snapshots in dir, sorted by zxid.

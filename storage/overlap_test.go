@@ -11,10 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/historyend"
+	"zebu/test/harness/level"
 )
 
 // promises is a running store, with what its files must say after a power failure.

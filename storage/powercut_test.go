@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/test/harness/level"
 )
 
 var (

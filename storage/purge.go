@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // MinRetain is the smallest number of snapshots that [Store.Purge] accepts
@@ -205,7 +205,7 @@ func (s *Store) removeOld(old []dataFile, z proto.Zxid) (n int, err error) {
 
 // removeRenamed removes the files of replaced and damaged histories that begin before z.
 func (s *Store) removeRenamed(z proto.Zxid) error {
-	for _, prefix := range []string{files.Replaced, files.Damaged} {
+	for _, prefix := range []string{filenames.Replaced, filenames.Damaged} {
 		logs, snaps, err := s.listRenamed(prefix)
 		if err == nil {
 			_, err = s.removeOld(append(logs, snaps...), z)
@@ -225,8 +225,8 @@ func (s *Store) listRenamed(prefix string) (logs, snaps []dataFile, err error) {
 			return nil, nil, err
 		}
 		for _, name := range names {
-			original := files.Original(name)
-			first, ok := files.Zxid(original)
+			original := filenames.Original(name)
+			first, ok := filenames.Zxid(original)
 			df := dataFile{path: filepath.Join(dir, name), zxid: proto.Zxid(first)}
 			switch {
 			case !ok || !strings.HasPrefix(name, prefix):
@@ -256,7 +256,7 @@ func (s *Store) PurgeReplaced() error {
 	if len(own) == 0 || s.checkComplete() != nil {
 		return err // a recovery may need any of the files
 	}
-	logs, snaps, err := s.listRenamed(files.Replaced)
+	logs, snaps, err := s.listRenamed(filenames.Replaced)
 	for i := len(snaps) - 1; i > 0; i-- {
 		last := snaps[i]
 		if last.zxid >= own[0].zxid || VerifySnapshot(s.opt.FS, last.path) != nil {

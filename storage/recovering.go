@@ -6,15 +6,15 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"zebu/internal/files"
+	"zebu/storage/filenames"
 )
 
 // Names in the directories of a store.
 const (
 	// RecoveringName is a directory that exists while zebu recover replaces the other files.
-	RecoveringName = files.Recovering
+	RecoveringName = filenames.Recovering
 	// LockName is the file that an open store has locked.
-	LockName = files.Lock
+	LockName = filenames.Lock
 )
 
 // ErrRecovering reports that the files are a mixture of those before and after a recovery.

@@ -11,15 +11,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // replaceMarkerPrefix is the prefix of a file in DataDir that BeginReplace writes. The rest of its
 // name is the zxid of the snapshot that replaces the history. The file contains the names of the
 // old snapshots and logs, one per line.
-const replaceMarkerPrefix = files.Replacing
+const replaceMarkerPrefix = filenames.Replacing
 
 // BeginReplace records that a snapshot at z is about to replace the history. The caller then writes
 // the snapshot and calls [Store.EndReplace].
@@ -198,7 +198,7 @@ func (s *Store) replaceBy(z proto.Zxid) error {
 func (s *Store) renameReplaced(paths []string) error {
 	for _, path := range paths {
 		dir, name := filepath.Split(path)
-		kept := filepath.Join(dir, files.Aside(files.Replaced, name))
+		kept := filepath.Join(dir, filenames.Aside(filenames.Replaced, name))
 		if err := s.opt.FS.Rename(path, kept); err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ func (s *Store) replacedFiles() (paths []string, err error) {
 			return nil, err
 		}
 		for _, name := range names {
-			if strings.HasPrefix(name, files.Replaced) {
+			if strings.HasPrefix(name, filenames.Replaced) {
 				paths = append(paths, filepath.Join(dir, name))
 			}
 		}

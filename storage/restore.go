@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
-	"zebu/internal/files/historyend"
 	"zebu/proto"
+	"zebu/storage/filenames"
+	"zebu/storage/historyend"
 )
 
 // Restored is the result of [Store.Restore].
@@ -39,7 +39,7 @@ const maxZxid proto.Zxid = math.MaxInt64
 
 // initializeName is a file in LogDir. An operator creates it to declare that an empty database is
 // new. Restore removes it.
-const initializeName = files.Initialize
+const initializeName = filenames.Initialize
 
 // Restore loads the newest valid snapshot into b and calls apply for every later transaction in the
 // logs, in order. txn is the whole transaction, and body is the part after its header. hdr, txn and

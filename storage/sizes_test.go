@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
 )
 
 // logModel is a store and the history that it must contain. Index 0 stands for the empty state.

@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // writebackChunk is how much of a snapshot is written before the kernel is asked to start writing
@@ -102,7 +102,7 @@ func (w *throttledWriter) throttle() {
 // OpenSnapshot opens a snapshot file and decompresses it. The extension of the file determines the
 // compression. The file can be one that is kept outside of the history.
 func OpenSnapshot(fsys vfs.FS, name string) (io.ReadCloser, error) {
-	df, ok := parseName(files.Original(filepath.Base(name)), snapshotPrefix)
+	df, ok := parseName(filenames.Original(filepath.Base(name)), snapshotPrefix)
 	if !ok {
 		return nil, fmt.Errorf("%s: the name of a snapshot is snapshot.<zxid in hexadecimal>, "+
 			"with .gz or .snappy if compressed", name)

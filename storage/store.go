@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
-	"zebu/internal/files/historyend"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
+	"zebu/storage/historyend"
 )
 
 // Options defines where a [Store] keeps its files, and how. Start with [DefaultOptions].
@@ -162,7 +162,7 @@ func (s *Store) takeLocks() error {
 		dirs = append(dirs, s.logDir)
 	}
 	for _, dir := range dirs {
-		lock, err := s.opt.FS.Lock(filepath.Join(dir, files.Lock))
+		lock, err := s.opt.FS.Lock(filepath.Join(dir, filenames.Lock))
 		if err != nil {
 			return fmt.Errorf("data directory %s: %w", dir, err)
 		}
@@ -269,10 +269,10 @@ func (s *Store) removeTemporary() error {
 			return fmt.Errorf("data directory: %w", err)
 		}
 		for _, n := range names {
-			original := files.Original(n)
+			original := filenames.Original(n)
 			isData := strings.HasPrefix(original, snapshotPrefix) ||
 				strings.HasPrefix(original, logPrefix)
-			if strings.HasPrefix(n, files.Temporary) && isData {
+			if strings.HasPrefix(n, filenames.Temporary) && isData {
 				if err := s.opt.FS.Remove(filepath.Join(dir, n)); err != nil {
 					return fmt.Errorf("remove a temporary file: %w", err)
 				}

@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // ErrCannotTruncate is returned by [Store.Truncate] if the history on disk cannot be truncated at
@@ -210,7 +210,7 @@ func (s *Store) truncate(c truncation) error {
 
 // setAside removes a file from the history, and keeps it under another name.
 func (s *Store) setAside(path string) error {
-	kept, err := s.unusedName(files.Replaced, path)
+	kept, err := s.unusedName(filenames.Replaced, path)
 	if err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (s *Store) copyAside(log string, z proto.Zxid) error {
 }
 
 func (s *Store) createAside(first proto.Zxid) (vfs.File, error) {
-	name, err := s.unusedName(files.Replaced, filepath.Join(s.logDir, logName(first)))
+	name, err := s.unusedName(filenames.Replaced, filepath.Join(s.logDir, logName(first)))
 	if err != nil {
 		return nil, err
 	}

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/files"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/filenames"
 )
 
 // votersName is a file in DataDir with one line. ZooKeeper ignores it.
-const votersName = files.Voters
+const votersName = filenames.Voters
 
 // Voters returns the text of [Store.SetVoters], or "" if there is none or it is unreadable.
 func (s *Store) Voters() (string, error) {

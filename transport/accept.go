@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/sys/loglimit"
+	"zebu/internal/monitor/loglimit"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/sock"
 	"zebu/proto"

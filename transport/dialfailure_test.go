@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/memnet"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
+	"zebu/test/harness/memnet"
 )
 
 // startObservedMesh starts the mesh of server 2 in virtual time, and returns its warnings.

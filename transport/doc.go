@@ -2,8 +2,7 @@
 // ZooKeeper. A [Mesh] connects the election ports (docs/protocol/election.md#connections). A [Link]
 // connects a leader and one learner on the quorum port (docs/protocol/zab.md#packets): [Dial] opens
 // it, and a [Listener] accepts it. Both can authenticate with SASL
-// (docs/protocol/election.md#sasl-between-servers), and both can use [TLS]. This package is a part
-// of the zebu server, and is not meant for other modules.
+// (docs/protocol/election.md#sasl-between-servers), and both can use [TLS].
 //
 // The package does not implement elections or ZAB. One goroutine, the owner, receives events from
 // an inbox. The owner never blocks: to send is to add to a bounded queue.

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/election"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/wait"
 )
 
 // member is a server that only takes part in elections, over a mesh. It shows what the owner of

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"zebu/internal/dev/freeport"
 	"zebu/proto"
+	"zebu/test/harness/freeport"
 )
 
 // testTimeout is how long a test waits for an event.

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
+	"zebu/test/harness/wait"
 )
 
 // testLeader is a quorum port whose owner is the test.

@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/wait"
 )
 
 // testMesh is a mesh whose owner is the test.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/need"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
+	"zebu/test/harness/need"
 )
 
 // resolverWithOldAddress returns a resolver whose only successful lookup has given 127.0.0.9.

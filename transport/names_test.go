@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
+	"zebu/test/harness/wait"
 )
 
 // TestLinksWithoutLookups opens a quorum port and connects to it by names that do not resolve. The

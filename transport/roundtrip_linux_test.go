@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/must"
 )
 
 // A wrapper that hides the socket would turn zebu.earlyCommit=auto off.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
+	"zebu/test/harness/wait"
 )
 
 // packetNear returns a packet whose encoded size is near one of the boundaries.

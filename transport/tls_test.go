@@ -14,13 +14,13 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/need"
-	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/need"
+	"zebu/test/harness/wait"
 )
 
 // configWithHosts returns a configuration in which server i+1 has the host hosts[i].

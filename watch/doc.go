@@ -1,7 +1,6 @@
 // Package watch implements the registry of watches: which connections watch which paths
 // (docs/protocol/watches.md). It is only a data structure. The caller must serialize access,
 // send the events and check the ACLs.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // A server can have millions of watches. The registry therefore keeps them in a few large slices
 // without pointers, which the garbage collector does not scan.

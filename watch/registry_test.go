@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/proto"
+	"zebu/test/harness/level"
 )
 
 // TestTrigger checks the rules of docs/protocol/watches.md#triggers.

@@ -4,7 +4,6 @@
 // completed disk writes and the time. [Ready] returns what to write, to send and to apply. The
 // package reads no clock, starts no goroutine and uses no lock: all calls must come from one
 // goroutine. Here, a transaction is a zxid and some bytes; only the state machine reads them.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // An epoch starts when an election has named a leader. It has three phases (docs/protocol/zab.md):
 //

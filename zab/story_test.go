@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/story"
 	"zebu/proto"
+	"zebu/test/harness/story"
 )
 
 // TestStories runs testdata/*.txt. Package story describes their form. The output shows packets as

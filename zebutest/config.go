@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/preflight"
+	"zebu/server/configcheck"
 )
 
 // defaults are the settings that differ from ZooKeeper's, unless the test gives another value.
@@ -113,7 +113,7 @@ func portLines(key, addr string) []string {
 // loadConfig reads zoo.cfg as 'zebu server' does, but without the environment.
 func (s *Server) loadConfig() (*conf.Config, error) {
 	cfg, errs := conf.Inspect(conf.Options{File: s.configFile(), Define: s.group.properties})
-	errs = append(errs, preflight.StartErrors(cfg)...)
+	errs = append(errs, configcheck.StartErrors(cfg)...)
 	for _, w := range cfg.Warnings() {
 		if isMistake(w) {
 			errs = append(errs, errors.New(w.Key+": "+w.Message))

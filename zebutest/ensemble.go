@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/status"
+	"zebu/internal/monitor/status"
 )
 
 // maxMembers is the largest server id that works with every setting.

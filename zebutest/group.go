@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"zebu/internal/monitor/status"
 	"zebu/server"
-	"zebu/status"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // testLog passes the servers' lines to the log of a test. It drops them once the test has ended,

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/etcd/peerport"
+	"zebu/transport/peerport"
 )
 
 // The ports in the server lines only name the members. Nothing listens on them or connects to them:

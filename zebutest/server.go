@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/daemon"
-	"zebu/internal/etcd/peerport"
 	"zebu/server"
+	"zebu/server/daemon"
+	"zebu/transport/peerport"
 )
 
 // Server is a standalone server, or the server of a [Member].

@@ -25,9 +25,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/dev/wait"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sock"
-	"zebu/status"
+	"zebu/test/harness/wait"
 )
 
 var openACL = zk.WorldACL(zk.PermAll)

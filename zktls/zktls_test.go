@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/security/certs/certstest"
 	"zebu/recipes"
 	"zebu/server/servertest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/tooltest"
 	"zebu/zktls"
 )
 

@@ -1,6 +1,5 @@
 // Package znode implements the replicated state machine of a ZooKeeper server: the tree of znodes
 // and the transactions that change it.
-// This package is a part of the zebu server, and is not meant for other modules.
 //
 // [Planner] turns a client's request into a transaction, as ZooKeeper's PrepRequestProcessor does.
 // It checks the request against the tree and against all transactions that are planned but not

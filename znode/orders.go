@@ -3,8 +3,8 @@ package znode
 import (
 	"slices"
 
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 )
 
 // Only the leader itself writes the node with the administrators' orders. ACLs cannot ensure that:
@@ -15,7 +15,7 @@ func (r *Request) isOwn() bool { return r.Session == 0 }
 
 // checkOrders refuses a client's write to that node.
 func (p *Planner) checkOrders(path string) proto.ErrCode {
-	if path == orders.Path && !p.req.isOwn() {
+	if path == adminaction.Path && !p.req.isOwn() {
 		return proto.ErrNoAuth
 	}
 	return proto.OK
@@ -24,7 +24,7 @@ func (p *Planner) checkOrders(path string) proto.ErrCode {
 // IsUnused reports whether the tree has only the server's own nodes, without clients' data.
 func (t *Tree) IsUnused() bool {
 	own := len(reservedPaths)
-	if t.Lookup(orders.Path) != nil {
+	if t.Lookup(adminaction.Path) != nil {
 		own++
 	}
 	hasData := func(path string) bool {
@@ -35,8 +35,8 @@ func (t *Tree) IsUnused() bool {
 
 // aclOfCreate returns the ACL for the node of a create request.
 func (p *Planner) aclOfCreate(c *proto.CreateTTLRequest) ([]proto.ACL, proto.ErrCode) {
-	if c.Path == orders.Path {
-		return orders.ACL(), p.checkOrders(c.Path)
+	if c.Path == adminaction.Path {
+		return adminaction.ACL(), p.checkOrders(c.Path)
 	}
 	return p.o.t.FixupACL(p.acl[:0], c.ACL, p.req.IDs)
 }

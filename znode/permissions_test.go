@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/quorum"
 )
 
@@ -109,14 +109,14 @@ func TestWritesNeedTheirPermission(t *testing.T) {
 // A client that could change the admin actions could lift its own rate limit.
 func TestNoClientWritesTheAdminActions(t *testing.T) {
 	g := newGuardedTree(t, "/p", alice, proto.PermAll)
-	create := createBody(orders.Path, openACL)
+	create := createBody(adminaction.Path, openACL)
 	assert.Equal(t, proto.ErrNoAuth, g.write(super, proto.OpCreate, create))
 	require.Equal(t, proto.OK, g.run(&Request{Op: proto.OpCreate, Body: create, IDs: super}))
 	for op, body := range map[proto.OpCode][]byte{
-		proto.OpSetData: (&proto.SetDataRequest{Path: orders.Path, Version: -1}).Append(nil),
-		proto.OpSetACL:  (&proto.SetACLRequest{Path: orders.Path, ACL: openACL, Version: -1}).Append(nil),
-		proto.OpDelete:  pathAnd(orders.Path, -1),
-		proto.OpCreate:  createBody(orders.Path+"/child", openACL),
+		proto.OpSetData: (&proto.SetDataRequest{Path: adminaction.Path, Version: -1}).Append(nil),
+		proto.OpSetACL:  (&proto.SetACLRequest{Path: adminaction.Path, ACL: openACL, Version: -1}).Append(nil),
+		proto.OpDelete:  pathAnd(adminaction.Path, -1),
+		proto.OpCreate:  createBody(adminaction.Path+"/child", openACL),
 	} {
 		assert.Equal(t, proto.ErrNoAuth, g.write(super, op, body), op.String())
 	}
@@ -133,7 +133,7 @@ func TestIsUnusedIgnoresOnlyTheServersOwnNodes(t *testing.T) {
 			g.write(super, proto.OpDelete, pathAnd(path, -1))
 		}
 		assert.True(t, g.IsUnused(), "without nodes")
-		create := createBody(orders.Path, openACL)
+		create := createBody(adminaction.Path, openACL)
 		require.Equal(t, proto.OK, g.run(&Request{Op: proto.OpCreate, Body: create, IDs: super}))
 		assert.True(t, g.IsUnused(), "with admin actions")
 		require.Equal(t, proto.OK, g.write(super, op, body))

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/quorum"
 )
 
@@ -237,7 +237,7 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 	if !p.o.readState(parentPath, &parent) {
 		return dst, op, p.o.t.missing(c.Path)
 	}
-	if !p.o.t.Permits(parent.acl, proto.PermCreate, p.req.IDs) || parentPath == orders.Path {
+	if !p.o.t.Permits(parent.acl, proto.PermCreate, p.req.IDs) || parentPath == adminaction.Path {
 		return dst, op, proto.ErrNoAuth
 	}
 	path := c.Path

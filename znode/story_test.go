@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/story"
 	"zebu/proto"
+	"zebu/test/harness/story"
 )
 
 // TestStories runs testdata/*.story. Package story describes the format. The n-th transaction has

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/backups"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/backup/remote"
 	"zebu/internal/sys/interrupt"
+	"zebu/storage/backup"
+	"zebu/storage/backup/s3"
 )
 
 const backupHelp = `Save the znodes, sessions and etcd keys of a running ensemble at one zxid. Each run
@@ -117,7 +117,7 @@ func checkBackupArgs(cmd *cobra.Command, args []string, job *backup.Job) error {
 	dir := args[len(args)-1]
 	namesServers := len(args) > 1 || cmd.Flags().Changed("server")
 	switch {
-	case remote.IsURL(dir):
+	case s3.IsURL(dir):
 		return errors.New("expected a local DIR; specify the store with --upload")
 	case looksLikeServer(dir):
 		return fmt.Errorf("the last argument must be a directory, but %q looks like a server", dir)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/wait"
 	"zebu/zebutest"
 )
 

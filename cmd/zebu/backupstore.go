@@ -8,14 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/backups"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/backup/remote"
+	"zebu/storage/backup"
+	"zebu/storage/backup/s3"
 )
 
 const storeHelp = `An S3-compatible store needs AWS_ENDPOINT_URL, and AWS_ACCESS_KEY_ID with
 AWS_SECRET_ACCESS_KEY or ~/.aws/credentials. See docs/object-storage.md.`
 
-func addStoreFlags(cmd *cobra.Command, o *remote.Options) {
+func addStoreFlags(cmd *cobra.Command, o *s3.Options) {
 	cmd.Flags().StringVar(&o.Endpoint, "s3-endpoint", "",
 		"object store endpoint `URL` (default: $AWS_ENDPOINT_URL)")
 	cmd.Flags().BoolVar(&o.CloudRole, "s3-cloud-role", false,
@@ -38,7 +38,7 @@ func refuseFlags(given func(flag string) bool, reason string, flags ...string) e
 type uploadFlags struct {
 	backups.Upload
 	url     string
-	options remote.Options
+	options s3.Options
 }
 
 func (f *uploadFlags) add(cmd *cobra.Command) {
@@ -69,7 +69,7 @@ func (f *uploadFlags) parse(job *backup.Job, given func(flag string) bool) (err 
 		err = errors.New("--keep 1 would remove the end of a log before its upload: use 2 or more")
 	}
 	if err == nil {
-		f.Store, err = remote.Open(f.url, f.options)
+		f.Store, err = s3.Open(f.url, f.options)
 	}
 	return err
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/tooltest"
 	"zebu/proto"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
+	"zebu/test/harness/tooltest"
 )
 
 const (

@@ -12,16 +12,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/cli"
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/cmd/zebu/internal/shell"
 	"zebu/conf"
+	"zebu/conf/samehost"
 	"zebu/internal/client"
-	"zebu/internal/client/samehost"
-	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
+	"zebu/internal/text/userinput"
+	"zebu/server/daemon"
 )
 
 const cliHelp = `Run one command on a ZooKeeper or zebu server. Without a command, start a shell. On
@@ -82,7 +82,7 @@ func newCLICommand() *cobra.Command {
   echo 'create /a hello' | zebu cli`,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := cli.Options{
+			o := shell.Options{
 				TLS:     client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)},
 				In:      cmd.InOrStdin(),
 				Out:     cmd.OutOrStdout(),
@@ -118,7 +118,7 @@ func newCLICommand() *cobra.Command {
 
 // parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.
-func parseCLIFlags(o *cli.Options, server *connect.Options, args []string) (help bool, err error) {
+func parseCLIFlags(o *shell.Options, server *connect.Options, args []string) (help bool, err error) {
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		name, value, given := strings.Cut(strings.TrimPrefix(args[0][1:], "-"), "=")
 		if name == "c" {
@@ -167,7 +167,7 @@ func parseCLIFlags(o *cli.Options, server *connect.Options, args []string) (help
 }
 
 // setCLIFlag sets the option for a flag with a value.
-func setCLIFlag(o *cli.Options, name, value string) error {
+func setCLIFlag(o *shell.Options, name, value string) error {
 	switch name {
 	case "server":
 		o.Server = value
@@ -214,7 +214,7 @@ func historyFile() string {
 
 // nameShellServer completes the shell's options from the variables and from a zoo.cfg. A connect
 // string stays as it is: it can have a chroot, and the shell uses no other members.
-func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options) error {
+func nameShellServer(ctx context.Context, o *shell.Options, server connect.Options) error {
 	if o.Server != "" {
 		server.Servers = []string{o.Server}
 	}
@@ -226,7 +226,7 @@ func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options
 		return exit.With(exit.Invalid, fmt.Errorf("-auth: %w", err))
 	}
 	for _, a := range auths {
-		o.Identities = append(o.Identities, cli.Identity(a))
+		o.Identities = append(o.Identities, shell.Identity(a))
 	}
 	o.Login = server.Login(o.TLS.Properties)
 	switch {
@@ -241,7 +241,7 @@ func nameShellServer(ctx context.Context, o *cli.Options, server connect.Options
 }
 
 // findClientPorts replaces the URL of an AdminServer with the client ports of its ensemble.
-func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options) error {
+func findClientPorts(ctx context.Context, o *shell.Options, server connect.Options) error {
 	server.Timeout = adminTimeout
 	t, err := server.Target()
 	if err != nil {
@@ -249,7 +249,7 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 	}
 	addrs, err := t.ClientPorts(ctx)
 	if err != nil {
-		return exit.With(cli.ExitConnection, err)
+		return exit.With(shell.ExitConnection, err)
 	}
 	o.Server, o.Dial = strings.Join(addrs, ",")+t.Chroot, t.Dial
 	return nil
@@ -257,7 +257,7 @@ func findClientPorts(ctx context.Context, o *cli.Options, server connect.Options
 
 // useLocalServer gives a shell the address and the certificates of this machine's server, unless
 // flags, variables or properties have set them.
-func useLocalServer(o *cli.Options) {
+func useLocalServer(o *shell.Options) {
 	if o.Server == "" {
 		warnOfLocalFile(o.Err)
 	}
@@ -278,7 +278,7 @@ func useLocalServer(o *cli.Options) {
 
 // useServerConfig gives a shell the address and the certificates of a server, unless other flags
 // or properties have set them.
-func useServerConfig(o *cli.Options, server *configFlags) error {
+func useServerConfig(o *shell.Options, server *configFlags) error {
 	c, err := server.inspect()
 	if err != nil {
 		return err

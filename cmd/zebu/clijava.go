@@ -5,8 +5,8 @@ import (
 	"io"
 	"os"
 
+	"zebu/conf/javaopt"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/javaopt"
 )
 
 // checkClientOptions names the options for ZooKeeper's client that the shell does not follow. Where

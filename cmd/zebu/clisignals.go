@@ -8,8 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"zebu/cli"
-	"zebu/internal/sys/terminal"
+	"zebu/cmd/zebu/internal/shell"
+	"zebu/internal/text/terminal"
 )
 
 // signalExit plus the number of a signal is the exit code of a process that the signal has ended.
@@ -17,7 +17,7 @@ const signalExit = 128
 
 // runShell runs the shell and returns its exit code. If a signal or a closed pipe ends the process,
 // it closes the session first, which would otherwise keep its ephemeral nodes until it expires.
-func runShell(ctx context.Context, o cli.Options) int {
+func runShell(ctx context.Context, o shell.Options) int {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
@@ -36,7 +36,7 @@ func runShell(ctx context.Context, o cli.Options) int {
 	// The shell cannot be woken while it reads its input, so it may never return.
 	ended, closed := make(chan int, 1), make(chan struct{})
 	o.Cancelled = func() { close(closed) }
-	go func() { ended <- cli.Run(ctx, o) }()
+	go func() { ended <- shell.Run(ctx, o) }()
 	select {
 	case code := <-ended:
 		return code

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/tooltest"
+	"zebu/test/harness/tooltest"
 )
 
 func TestShellLeavesNoSession(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
-	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/server/configcheck"
 )
 
 func newConfigCommand() *cobra.Command {
@@ -96,9 +96,9 @@ Exit codes: 0 valid, 2 invalid. All errors are reported in one run.`,
 			if err != nil {
 				return err
 			}
-			check := preflight.Check
+			check := configcheck.Check
 			if otherMachine {
-				check = preflight.CheckForOtherMachine
+				check = configcheck.CheckForOtherMachine
 			}
 			result := check(o)
 			write := result.WriteTable

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/freeport"
 )
 
 // serverDir is a directory for a server, which also contains its zoo.cfg.

@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/discovery"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/zoocfg"
-	"zebu/internal/preflight"
 	"zebu/internal/sys/exit"
+	"zebu/server/configcheck"
+	"zebu/server/discovery"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/zoocfg"
 )
 
 func TestConfigCheck(t *testing.T) {
@@ -58,7 +58,7 @@ func withoutPlainDefaults(t *testing.T, out string) string {
 func TestConfigCheckBrokenJSON(t *testing.T) {
 	out, code := run(t, "config", "check", "--other-machine", "testdata/broken.cfg", "-o", "json")
 	assert.Equal(t, exit.Invalid, code)
-	var r preflight.Report
+	var r configcheck.Report
 	require.NoError(t, json.NewDecoder(strings.NewReader(out)).Decode(&r))
 	assert.False(t, r.Valid)
 	require.Len(t, r.Errors, 2)

@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/preflight"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
+	"zebu/server/configcheck"
+	"zebu/test/harness/certstest"
 )
 
 func TestCheckCertificates(t *testing.T) {
@@ -127,7 +127,7 @@ etcd.trustedCAFile=DIR/ca.crt
 		file := writeText(t, "zoo.cfg", strings.ReplaceAll(config, "DIR", dir))
 		table, tableCode := run(t, "config", "check", "--given", file)
 		out, code := run(t, "config", "check", "--given", file, "-o", "json")
-		var r preflight.Report
+		var r configcheck.Report
 		err := json.Unmarshal([]byte(out), &r)
 		require.Zero(t, code, out)
 		require.Zero(t, tableCode)

@@ -13,7 +13,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/sys/exit"
-	"zebu/mirror"
+	"zebu/storage/treecopy"
 )
 
 const copyHelp = `Copy a tree of nodes from one cluster to another while both are in use. SRC and DST
@@ -60,7 +60,7 @@ type copyFlags struct {
 	output           outputFlag
 	counters         counterFlag
 	srcAuth, dstAuth []string
-	srcTLS, dstTLS   mirror.TLS
+	srcTLS, dstTLS   treecopy.TLS
 }
 
 func newCopyCommand() *cobra.Command {
@@ -167,7 +167,7 @@ func (f *copyFlags) parse(ctx context.Context, args []string, t *connect.Target)
 	if o.CounterSteps, err = f.counters.option(); err != nil {
 		return err
 	}
-	o.ACL, f.job.JSON = mirror.ACLPolicy(f.acl), f.output.json()
+	o.ACL, f.job.JSON = treecopy.ACLPolicy(f.acl), f.output.json()
 	return f.check()
 }
 
@@ -196,11 +196,11 @@ func (f *copyFlags) check() error {
 type counterFlag struct{ steps int }
 
 func (f *counterFlag) add(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&f.steps, "counter-steps", mirror.DefaultCounterSteps,
+	cmd.Flags().IntVar(&f.steps, "counter-steps", treecopy.DefaultCounterSteps,
 		"advance a node's sequence counter by at most `N`; 0 disables this")
 }
 
-// option returns the value for [mirror.Options].
+// option returns the value for [treecopy.Options].
 func (f *counterFlag) option() (int, error) {
 	if f.steps < 0 {
 		return 0, errors.New("--counter-steps must not be negative")
@@ -213,7 +213,7 @@ const forever = 100 * 365 * 24 * time.Hour
 
 // tlsFlags adds the TLS flags for the source or the destination. Each has its own, because two
 // clusters usually have certificates from different authorities.
-func tlsFlags(cmd *cobra.Command, side, end string, t *mirror.TLS) {
+func tlsFlags(cmd *cobra.Command, side, end string, t *treecopy.TLS) {
 	flags := cmd.Flags()
 	flags.StringVar(&t.CACert, side+"-cacert", "",
 		"for a zks:// or etcds:// "+end+": FILE with the CA certificates to trust "+

@@ -13,9 +13,9 @@ import (
 
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/client"
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
 	"zebu/server/servertest"
+	"zebu/test/harness/zoocfg"
 )
 
 // standalone starts a server with the given nodes and returns its address. The server stops at the
@@ -34,7 +34,7 @@ func standalone(t *testing.T, paths ...string) string {
 }
 
 // TestCopyCommand checks the arguments, the output and the exit codes of 'zebu copy'. The tests of
-// package mirror check the rest.
+// package treecopy check the rest.
 func TestCopyCommand(t *testing.T) {
 	src, dst := standalone(t, "/a", "/a/b"), standalone(t, "/x")
 	secret := filepath.Join(t.TempDir(), "secret")

@@ -8,10 +8,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/cmd/zebu/internal/copytree"
-	"zebu/gateway"
-	"zebu/gateway/gatewaytest"
 	"zebu/internal/sys/exit"
 	"zebu/mvcc"
+	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
 )
 
 // gateways starts three gateways with one key each: PLAIN without TLS, ONE with TLS, and TWO with

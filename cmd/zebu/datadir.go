@@ -9,13 +9,13 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/inuse"
-	"zebu/internal/data/survivor"
-	"zebu/internal/dump"
-	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/ui"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/storage/dump"
+	"zebu/storage/inuse"
+	"zebu/storage/repair"
 )
 
 func newDatadirCommand() *cobra.Command {
@@ -129,7 +129,7 @@ Exit codes: 0 success, 1 error, DIR was not created, 2 invalid command line.`,
 		Args:    arguments(2, 2, "KEYS DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir := args[1]
-			if err := survivor.FromKeys(cmd.Context(), args[0], dir, dryRun); err != nil {
+			if err := repair.FromKeys(cmd.Context(), args[0], dir, dryRun); err != nil {
 				return err
 			}
 			text := "Created " + dir + ". Start a server with this dataDir and an etcd.clientPort.\n"

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/etcdfile"
 	"zebu/mvcc"
+	"zebu/storage/etcdfile"
 )
 
 // etcdSnapshot writes a file like that of 'etcdctl snapshot save', with the given number of keys,

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/zoocfg"
 )
 
 // dirToPurge creates a data directory with five snapshots and their logs.

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage"
+	"zebu/test/harness/zoocfg"
 )
 
 // etcdDir creates a data directory with znodes below /app and, after them, etcd transactions. It

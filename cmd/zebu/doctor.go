@@ -8,7 +8,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/doctor"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 )
 
 const doctorHelp = `Diagnose an ensemble of zebu or Apache ZooKeeper servers, before a migration or

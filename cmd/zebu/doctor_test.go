@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/doctor"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/zoocfg"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/zoocfg"
 )
 
 func TestDoctor(t *testing.T) {

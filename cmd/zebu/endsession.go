@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/access/limit"
-	"zebu/internal/orders"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
+	"zebu/proto/adminaction"
+	"zebu/server/clientlimit"
 )
 
 const endSessionHelp = `Force a session to expire, for example to release the lock of a hung client.
@@ -41,7 +41,7 @@ func newEndSessionCommand() *cobra.Command {
 			session := args[0]
 			field := func(string) string { return session }
 			isPath := strings.HasPrefix(session, "/")
-			if _, err := limit.ParseRequest(orders.EndSession, field); err != nil && !isPath {
+			if _, err := clientlimit.ParseRequest(adminaction.EndSession, field); err != nil && !isPath {
 				return usage(cmd, err)
 			}
 			flags.servers.options.AppliesChroot = isPath

@@ -25,12 +25,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"zebu/internal/data/inuse"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/inuse"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/wait"
 )
 
 // ensembleProcess is a running 'zebu ensemble'.

@@ -13,8 +13,8 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"zebu/cmd/zebu/internal/process"
-	"zebu/internal/daemon"
-	"zebu/internal/etcd/etcdflags"
+	"zebu/conf/etcdflags"
+	"zebu/server/daemon"
 )
 
 func newEtcdCommand() *cobra.Command {

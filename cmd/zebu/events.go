@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/timeline"
-	"zebu/internal/data/timetravel"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/storage/timetravel"
 )
 
 const eventsHelp = `Print a merged timeline of events on all members, with their causes: expired
@@ -75,25 +75,25 @@ func newEventsCommand() *cobra.Command {
 
 func kindNames() string {
 	var names []string
-	for _, k := range incident.Kinds() {
+	for _, k := range journal.Kinds() {
 		names = append(names, string(k))
 	}
 	return strings.Join(names, ", ")
 }
 
-func (f *eventsFlags) query() (q incident.Query, err error) {
+func (f *eventsFlags) query() (q journal.Query, err error) {
 	var times timetravel.Selection
 	if err := f.times.parse(&times); err != nil {
 		return q, err
 	}
 	q.Since, q.Until = times.Since, times.Until
 	for _, name := range f.kinds {
-		if !slices.Contains(incident.Kinds(), incident.Kind(name)) {
+		if !slices.Contains(journal.Kinds(), journal.Kind(name)) {
 			return q, fmt.Errorf("--kind %q: expected one of %s", name, kindNames())
 		}
-		q.Kinds = append(q.Kinds, incident.Kind(name))
+		q.Kinds = append(q.Kinds, journal.Kind(name))
 	}
-	if q.Sessions, err = incident.ParseSessions(f.sessions); err != nil {
+	if q.Sessions, err = journal.ParseSessions(f.sessions); err != nil {
 		return q, fmt.Errorf("--%w", err)
 	}
 	if f.limit < 0 {
@@ -102,7 +102,7 @@ func (f *eventsFlags) query() (q incident.Query, err error) {
 	return q, f.output.check()
 }
 
-func (f *eventsFlags) run(cmd *cobra.Command, args []string, q incident.Query) error {
+func (f *eventsFlags) run(cmd *cobra.Command, args []string, q journal.Query) error {
 	var sources []timeline.Source
 	namesServer := len(args) > 0 || cmd.Flags().Changed("server") || cmd.Flags().Changed("config")
 	if namesServer || len(f.dirs) == 0 {

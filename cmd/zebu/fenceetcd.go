@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/cmd/zebu/internal/fence"
+	"zebu/cmd/zebu/internal/fenceetcd"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 const fenceEtcdHelp = `Block writes to a cluster during a migration from etcd to zebu, or a
@@ -70,19 +70,19 @@ func (t fenceTarget) run(
 ) (any, string, error) {
 	warn := func(warning string) { fmt.Fprintf(stderr, "Warning: %s.\n", warning) }
 	if t.file == "" {
-		r, err := fence.ForCutover(ctx, servers, t.dataDir, t.walDir, warn)
+		r, err := fenceetcd.ForCutover(ctx, servers, t.dataDir, t.walDir, warn)
 		result := ui.Object{"revision": r.Revision}
 		if r.Unverified != nil {
 			result["unverified"] = r.Unverified
 		}
 		return result, fenceWarnings(r) + fmt.Sprintf(afterCutoverFence, r.Revision), err
 	}
-	r, err := fence.Run(ctx, servers, t.file, warn)
+	r, err := fenceetcd.Run(ctx, servers, t.file, warn)
 	steps := fmt.Sprintf(afterFence, r.Revision, terminal.ShellWord(r.File), ui.Bytes(r.Size))
 	return r, fenceWarnings(r) + steps, err
 }
 
-func fenceWarnings(r fence.Result) (text string) {
+func fenceWarnings(r fenceetcd.Result) (text string) {
 	for _, warning := range r.Unverified {
 		text += "Warning: " + terminal.Line(warning) + ".\n"
 	}
@@ -90,7 +90,7 @@ func fenceWarnings(r fence.Result) (text string) {
 }
 
 func newFenceEtcdCommand() *cobra.Command {
-	var f fence.Flags
+	var f fenceetcd.Flags
 	var target fenceTarget
 	var output outputFlag
 	cmd := &cobra.Command{

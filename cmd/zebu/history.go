@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/data/inuse"
-	"zebu/internal/dump"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
+	"zebu/internal/text/userinput"
+	"zebu/storage/dump"
+	"zebu/storage/inuse"
 )
 
 const historyHelp = `Print every change to a znode or an etcd key, with its time, operation and

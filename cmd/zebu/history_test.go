@@ -13,16 +13,16 @@ import (
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/cmd/zebu/internal/timeline"
 	"zebu/internal/client"
-	"zebu/internal/data/timetravel/timetraveltest"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
+	"zebu/storage/timetravel/timetraveltest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zoocfg"
 )
 
 // TestHistoryAndRestoreOfPath checks the arguments and the exit codes of the commands that read the
-// past. Package interop/backup uses them after an incident.
+// past. Package test/interop/backup uses them after an incident.
 func TestHistoryAndRestoreOfPath(t *testing.T) {
 	d := timetraveltest.New(t)
 	d.Create(1, "/a", false)

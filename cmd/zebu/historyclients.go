@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/timeline"
-	"zebu/internal/dump"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/storage/dump"
 )
 
 // clientSources returns where 'zebu history' finds the clients of sessions: in the events of its
@@ -15,7 +15,7 @@ import (
 // those of the server that runs in the directory.
 func (f *historyFlags) clientSources(cmd *cobra.Command) ([]dump.ClientSource, error) {
 	dir := f.job.Dir
-	sources := []dump.ClientSource{func(ctx context.Context) ([]incident.Entry, []string) {
+	sources := []dump.ClientSource{func(ctx context.Context) ([]journal.Entry, []string) {
 		found, _ := timeline.Writers(ctx, []timeline.Source{timeline.Dir(dir)})
 		return found, nil // backups have no events
 	}}
@@ -31,7 +31,7 @@ func (f *historyFlags) clientSources(cmd *cobra.Command) ([]dump.ClientSource, e
 	if err != nil {
 		return nil, err
 	}
-	return append(sources, func(ctx context.Context) ([]incident.Entry, []string) {
+	return append(sources, func(ctx context.Context) ([]journal.Entry, []string) {
 		return timeline.Writers(ctx, timeline.Members(t, t.Find(ctx)))
 	}), nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/timeline"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 )
 
 // undoFlags returns the flags with which 'zebu restore' reaches the named servers, or else the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/zoocfg"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
+	"zebu/test/harness/zoocfg"
 )
 
 // TestHugeFileIsRefused names a file of another kind wherever a small file belongs.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"zebu/conf/javaopt"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/javaopt"
 )
 
 func newJavaClassCommand() *cobra.Command {

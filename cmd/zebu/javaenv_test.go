@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/zoocfg"
 )
 
 // TestJavaEnvThatNeedsAShell is refused unless ZooKeeper's scripts have run the file.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/labrun"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 	"zebu/lab"
 )
 

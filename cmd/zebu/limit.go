@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/cmd/zebu/internal/stopclient"
-	"zebu/internal/access/limit"
-	"zebu/internal/orders"
-	"zebu/internal/sys/ui"
+	"zebu/cmd/zebu/internal/clientactions"
+	"zebu/internal/text/ui"
+	"zebu/proto/adminaction"
+	"zebu/server/clientlimit"
 )
 
 const ordersHelp = `On a member's host, root and the server's user need no password. Other callers
@@ -40,9 +40,9 @@ func (f *orderFlags) add(cmd *cobra.Command) {
 	f.servers.add(cmd, adminTimeout)
 }
 
-func (f *orderFlags) command(cmd *cobra.Command) (*stopclient.Command, error) {
+func (f *orderFlags) command(cmd *cobra.Command) (*clientactions.Command, error) {
 	target, err := f.servers.adminTarget(cmd, nil)
-	return &stopclient.Command{
+	return &clientactions.Command{
 		Target:   target,
 		Results:  ui.Results{W: cmd.OutOrStdout(), JSON: f.output.json()},
 		Warnings: cmd.ErrOrStderr(),
@@ -60,7 +60,7 @@ func newLimitCommand() *cobra.Command {
 	set.Flags().String("requests", "", "`NUMBER` of requests per second")
 	set.Flags().String("bytes", "", "total `SIZE` of requests and responses per second")
 	set.Flags().String("for", "", "`DURATION` of the limit, from 1s to 30d (required)")
-	addLimitAction(set, orders.SetLimit, (*stopclient.Command).SetLimit)
+	addLimitAction(set, adminaction.SetLimit, (*clientactions.Command).SetLimit)
 	lift := &cobra.Command{
 		Use:   "lift",
 		Short: "Lift a rate limit before it expires",
@@ -68,7 +68,7 @@ func newLimitCommand() *cobra.Command {
 			"expires.\n\n" + ordersHelp,
 		Example: "  zebu limit lift --address 10.0.0.7",
 	}
-	addLimitAction(lift, orders.LiftLimit, (*stopclient.Command).LiftLimit)
+	addLimitAction(lift, adminaction.LiftLimit, (*clientactions.Command).LiftLimit)
 	cmd := &cobra.Command{Use: "limit", Short: "Manage temporary client rate limits"}
 	cmd.AddCommand(set, newListLimitsCommand(), lift)
 	return cmd
@@ -76,8 +76,8 @@ func newLimitCommand() *cobra.Command {
 
 // addLimitAction completes a command that changes the limit of one client.
 func addLimitAction(
-	cmd *cobra.Command, action orders.Action,
-	run func(*stopclient.Command, context.Context, url.Values) error,
+	cmd *cobra.Command, action adminaction.Action,
+	run func(*clientactions.Command, context.Context, url.Values) error,
 ) {
 	var flags orderFlags
 	cmd.Flags().String("address", "", "`IP` address of the client")
@@ -86,7 +86,7 @@ func addLimitAction(
 	cmd.Args = arguments(0, 0, "only flags, such as --address")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		query := url.Values{}
-		_, err := limit.ParseRequest(action, func(name string) string {
+		_, err := clientlimit.ParseRequest(action, func(name string) string {
 			query.Set(name, cmd.Flag(name).Value.String())
 			return query.Get(name)
 		})

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/data/timetravel/timetraveltest"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/timetravel/timetraveltest"
 )
 
 // TestRootFollowsNoLinkToItsDirectory gives commands a directory that is another user's link.

@@ -2,8 +2,7 @@
 // protocols, uses its data files and reads its configuration. It can also serve the etcd v3 API.
 //
 // This package has the flags and the help, with one file for each command. What the commands do is
-// in the packages below it, and a server is in internal/daemon. It is a program, and is not meant
-// for other modules.
+// in the packages below it, and a server is in server/daemon.
 package main
 
 import (

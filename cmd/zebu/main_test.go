@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/zoocfg"
 )
 
 // programVariable makes this test program run as zebu, for tests that need zebu as a process. Its

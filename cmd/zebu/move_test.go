@@ -16,12 +16,12 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/internal/client"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/wait"
-	"zebu/internal/dev/zoocfg"
 	"zebu/proto"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/level"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zoocfg"
 )
 
 // The tests in this file check the promise of the commands that move data, for random trees and

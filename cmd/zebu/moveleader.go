@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/moveleader"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
 )
 
 const moveLeaderHelp = `Transfer leadership to another voter. Writes pause for a few milliseconds.

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/conf"
-	"zebu/internal/dump"
-	"zebu/internal/preflight"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
+	"zebu/server/configcheck"
+	"zebu/storage/dump"
 )
 
 // configFlags are the flags that select a configuration.
@@ -53,7 +53,7 @@ func (f *configFlags) load(cmd *cobra.Command, args []string) (*conf.Config, err
 	if err != nil {
 		return nil, err
 	}
-	return preflight.Load(o)
+	return configcheck.Load(o)
 }
 
 // loadForServer is like load, but also checks the files that the configuration names.
@@ -62,12 +62,12 @@ func (f *configFlags) loadForServer(cmd *cobra.Command, args []string) (*conf.Co
 	if err != nil {
 		return nil, err
 	}
-	return preflight.LoadForServer(o)
+	return configcheck.LoadForServer(o)
 }
 
 // inspect reads the configuration even if it has errors. It returns an error only if the file
 // cannot be read.
-func (f *configFlags) inspect() (*conf.Config, error) { return preflight.Inspect(f.sources()) }
+func (f *configFlags) inspect() (*conf.Config, error) { return configcheck.Inspect(f.sources()) }
 
 // outputFlag is the flag -o. It selects JSON, or the command's format for people.
 type outputFlag struct{ value string }

@@ -8,7 +8,7 @@ import (
 
 	"zebu/cmd/zebu/internal/backups"
 	"zebu/conf"
-	"zebu/internal/data/survivor"
+	"zebu/storage/repair"
 )
 
 const recoverHelp = `Recover with the data of one stopped server, when an ensemble cannot elect a
@@ -37,7 +37,7 @@ func newRecoverCommand() *cobra.Command {
 	var output outputFlag
 	var config configFlags
 	var dataDir string
-	var o survivor.Options
+	var o repair.Options
 	cmd := &cobra.Command{
 		Use:   "recover [ZOO.CFG | PORT DATADIR]",
 		Short: "Recover from quorum loss or data corruption",
@@ -56,7 +56,7 @@ func newRecoverCommand() *cobra.Command {
 			case o.AcceptAuthLoss && !o.AcceptLoss:
 				return usage(cmd, errors.New("--accept-auth-loss needs --accept-loss"))
 			case hasConfig:
-				o.Ask = survivor.AskByElection
+				o.Ask = repair.AskByElection
 				cfg, err = config.load(cmd, args)
 			default:
 				o.Ask = backups.AskEtcdMembers(o.AcceptLoss)

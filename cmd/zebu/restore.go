@@ -10,10 +10,10 @@ import (
 
 	"zebu/cmd/zebu/internal/backups"
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/backup/remote"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
 	"zebu/proto"
+	"zebu/storage/backup"
+	"zebu/storage/backup/s3"
 )
 
 const restoreHelp = `Create the data directory of a new server from the backups in DIR. The latest
@@ -56,7 +56,7 @@ type restoreFlags struct {
 	servers    serverFlags
 	zxid, time string
 	source     backups.Source
-	store      remote.Options
+	store      s3.Options
 	dataDir    string
 	old        []string
 	subtree    pathFlags
@@ -158,11 +158,11 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 
 func (f *restoreFlags) parseSource(dir string, given func(flag string) bool) (err error) {
 	f.source = backups.Source{Path: dir, TimeText: f.time, Through: &f.subtree.restore.DeletedUntil}
-	if !remote.IsURL(dir) {
+	if !s3.IsURL(dir) {
 		return refuseFlags(given, "needs s3://BUCKET/PREFIX",
 			"identity", "s3-endpoint", "s3-cloud-role", "s3-virtual-hosted")
 	}
-	f.source.Store, err = remote.Open(dir, f.store)
+	f.source.Store, err = s3.Open(dir, f.store)
 	return errors.Join(err, refuseFlags(given, "needs a data directory", "log-dir"))
 }
 

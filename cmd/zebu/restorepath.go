@@ -13,7 +13,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/copytree"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
 	"zebu/proto"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/daemon"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/server/daemon"
 )
 
 func newRootCommand() *cobra.Command {

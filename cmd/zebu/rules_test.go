@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/cli"
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/dev/zoocfg"
+	"zebu/cmd/zebu/internal/shell"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/zoocfg"
 )
 
 // The commands to which a rule does not apply, and why.
@@ -232,7 +232,7 @@ func TestVariablesThatNameNoFile(t *testing.T) {
 	}
 	for server, warns := range map[string]bool{"": true, "127.0.0.1:1": false} {
 		var out strings.Builder
-		shell := &cli.Options{Server: server, Err: &out}
+		shell := &shell.Options{Server: server, Err: &out}
 		err := nameShellServer(t.Context(), shell, connect.Options{})
 		if err != nil || strings.Contains(out.String(), missing) != warns {
 			t.Errorf("the shell for %q: %v, %q; want the warning: %t", server, err, &out, warns)

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/zoocfg"
 )
 
 // TestServer starts a server with a zoo.cfg, connects to the printed address, and stops the server.

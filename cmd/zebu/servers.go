@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // serversHelp is a paragraph in the help of each command that has serverFlags.

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/statusreport"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/wait"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/wait"
 )
 
 // sameHost is an ensemble on one host whose server lines have no client ports.

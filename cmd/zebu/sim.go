@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"zebu/cmd/zebu/internal/simrun"
-	"zebu/internal/sys/ui"
-	"zebu/sim"
+	"zebu/internal/text/ui"
+	"zebu/lab/sim"
 )
 
 // simFlags select the ensembles to simulate.

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/level"
 )
 
 func runSim(t *testing.T, args ...string) (string, error) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/dump"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/userinput"
+	"zebu/storage/dump"
 )
 
 func newSnapshotCommand() *cobra.Command {

@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/statusreport"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/status"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
-	"zebu/status"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/tooltest"
 )
 
 // TestStatusDown queries a server that works, one that does not exist, and one that does not

@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/copytree"
-	"zebu/internal/dev/need"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/zoocfg"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/internal/sys/exit"
 	"zebu/server/servertest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/need"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/zoocfg"
 )
 
 // startTLSServer starts a server behind TLS that requires certificates. It returns its address and

@@ -11,9 +11,9 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/top"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 const minTopInterval = 100 * time.Millisecond

@@ -13,7 +13,7 @@ import (
 	"github.com/creack/pty"
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/tooltest"
+	"zebu/test/harness/tooltest"
 )
 
 // topProcess is 'zebu top' on a pseudo-terminal.

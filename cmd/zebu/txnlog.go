@@ -3,9 +3,9 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"zebu/internal/data/timetravel"
-	"zebu/internal/dump"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
+	"zebu/storage/dump"
+	"zebu/storage/timetravel"
 )
 
 func newTxnlogCommand() *cobra.Command {

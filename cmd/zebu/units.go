@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"zebu/internal/data/timetravel"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
+	"zebu/storage/timetravel"
 )
 
 // convertedValue is the value of a flag that accepts more spellings than its type does.

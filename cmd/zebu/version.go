@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/daemon"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/server/daemon"
 )
 
 func newVersionCommand() *cobra.Command {

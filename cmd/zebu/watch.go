@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
 )
 
 // watchFlag is the flag --watch, whose value is optional.

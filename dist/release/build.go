@@ -18,7 +18,7 @@ type goSource struct{ name, module, pkg string }
 
 var (
 	zebuSource    = goSource{"zebu", ".", "./cmd/zebu"}
-	etcdctlSource = goSource{"etcdctl", "internal/dev/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"}
+	etcdctlSource = goSource{"etcdctl", "test/harness/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"}
 )
 
 // program is a compiled goSource.

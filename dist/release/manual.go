@@ -12,8 +12,8 @@ var localLink = regexp.MustCompile(`\[([^\[\]]*)\]\(([^:#)\s]+)(?:#[^)\s]*)?\)`)
 func readManual(source string) ([]file, error) {
 	files, err := readFiles(source, "README.md", "CHANGELOG.md", "SECURITY.md", "docs",
 		"ARCHITECTURE.md", "CONTRIBUTING.md", "bench/README.md", "bench/details.md",
-		"interop/README.md", "interop/platforms/README.md", "lab/scenarios/README.md",
-		"sim/README.md", "examples/go/*.go", "examples/python/*.py",
+		"test/interop/README.md", "test/interop/platforms/README.md", "lab/scenarios/README.md",
+		"lab/sim/README.md", "examples/go/*.go", "examples/python/*.py",
 		"examples/java/pom.xml", "examples/java/src")
 	if err != nil {
 		return nil, err

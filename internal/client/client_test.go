@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/must"
 	"zebu/proto"
 	"zebu/server/servertest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
 )
 
 // dialer records the connections, so that a test can close them.

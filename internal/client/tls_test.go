@@ -13,12 +13,12 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
-	"zebu/internal/dev/tooltest"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server/servertest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/tooltest"
 )
 
 // tlsServer is a server behind TLS, with files for its clients.

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
 )
 
 // firefox is a headless Firefox. It speaks Marionette: "LENGTH:JSON" over TCP.

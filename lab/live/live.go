@@ -1,7 +1,6 @@
 // Package live serves an interactive page for simulations of package lab. Users crash servers, cut
 // links, write and read as clients, edit scenarios, and let time pass. All protocols get the same
-// actions at the same time. The diagrams and figures are those of package report. This package is a
-// part of the command zebu lab, and is not meant for other modules.
+// actions at the same time. The diagrams and figures are those of package report.
 //
 // [Handler] serves the page. It keeps a limited number of simulations, each with a [lab.Session]
 // for every protocol, and deletes the oldest.

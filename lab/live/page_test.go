@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/browser"
-	"zebu/internal/dev/level"
+	"zebu/test/harness/browser"
+	"zebu/test/harness/level"
 )
 
 // page is the live page in a browser.

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
 	"zebu/lab"
+	"zebu/test/harness/wait"
 )
 
 // The functions in this file are parts of TestPage. They share a page of 1366 by 650 pixels.

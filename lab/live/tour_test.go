@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/browser"
-	"zebu/internal/dev/level"
+	"zebu/test/harness/browser"
+	"zebu/test/harness/level"
 )
 
 var screenshots = flag.String("screenshots", "", "save screenshots in this directory")

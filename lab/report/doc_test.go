@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/lab"
+	"zebu/test/harness/level"
 )
 
 var update = flag.Bool("update", false, "write new tables and pictures into the manual")

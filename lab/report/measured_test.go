@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/lab"
+	"zebu/test/harness/level"
 )
 
 // figure is a result that is compared with real servers.

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/browser"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
 	"zebu/lab"
+	"zebu/test/harness/browser"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
 )
 
 var shots = flag.String("shots", "", "save screenshots in this directory")

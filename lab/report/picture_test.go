@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/browser"
+	"zebu/test/harness/browser"
 )
 
 // renderImage returns a scenario's diagram as a PNG file in base64. It shows the protocols that are

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/failover/steps"
-	"zebu/internal/dev/level"
 	"zebu/lab"
+	"zebu/test/harness/failover/steps"
+	"zebu/test/harness/level"
 )
 
 // stepDisagreements is like disagreements, for the table of steps.

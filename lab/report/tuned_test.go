@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/lab"
+	"zebu/test/harness/level"
 )
 
 // tunings are the rows of the article's table: a system, and the settings of its tune line.

@@ -24,7 +24,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/crypto/bcrypt"
 
-	ourauth "zebu/auth"
+	ourauth "zebu/internal/security/etcdauth"
 	ours "zebu/mvcc"
 	"zebu/proto"
 )

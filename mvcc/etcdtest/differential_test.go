@@ -18,9 +18,9 @@ import (
 	etcdmvcc "go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.uber.org/zap"
 
-	"zebu/backend"
 	ours "zebu/mvcc"
 	"zebu/proto"
+	"zebu/storage/backend"
 )
 
 var (

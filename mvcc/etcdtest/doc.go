@@ -1,7 +1,7 @@
 // Package etcdtest compares zebu's mvcc and auth with etcd's own storage/mvcc, lease, txn, auth and
 // apply packages. It sends generated requests to both. Every response, error, event and hash must
 // be equal. It is a separate module, so that etcd's storage and raft do not become dependencies of
-// zebu. This package is a part of zebu's tests, and is not meant for other modules.
+// zebu.
 //
 //	go test .                                            # a few seconds
 //	go test . -run Differential -ops 5000000 -timeout 0  # several minutes

@@ -1,5 +1,5 @@
-// Package servertest runs servers in tests of other packages of zebu. It is not meant for other
-// modules, which have package zebutest.
+// Package servertest runs servers in tests of other packages of zebu. Other modules have
+// package zebutest.
 package servertest
 
 import (

@@ -6,7 +6,7 @@ package connlist
 import (
 	"slices"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
@@ -63,10 +63,10 @@ type Owner struct {
 }
 
 // Owner returns the client of a session. Without a connection, that is the last one in the events.
-func (t Table) Owner(id proto.SessionID, events []incident.Entry) (o Owner) {
+func (t Table) Owner(id proto.SessionID, events []journal.Entry) (o Owner) {
 	session := id.String()
 	for _, e := range events {
-		if e.Kind == incident.Session && e.Session == session {
+		if e.Kind == journal.Session && e.Session == session {
 			o.Client, o.Users = e.Client, e.Users
 		}
 	}
@@ -78,7 +78,7 @@ func (t Table) Owner(id proto.SessionID, events []incident.Entry) (o Owner) {
 
 // String describes the owner in one line.
 func (o Owner) String() string {
-	who := incident.Who(o.Client, o.Users)
+	who := journal.Who(o.Client, o.Users)
 	switch {
 	case o.Client == "":
 		return "unknown; no connection was found"

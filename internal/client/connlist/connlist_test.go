@@ -5,13 +5,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 )
 
 func TestOwner(t *testing.T) {
-	write := incident.Event{Kind: incident.Session, Session: "0x7", Client: "a:1"}
+	write := journal.Event{Kind: journal.Session, Session: "0x7", Client: "a:1"}
 	write.Users = []string{"ann"}
-	events, conns := []incident.Entry{{Event: write}}, Table{}
+	events, conns := []journal.Entry{{Event: write}}, Table{}
 	assert.Contains(t, conns.Owner(8, events).String(), "unknown")
 	assert.Contains(t, conns.Owner(7, events).String(), "last seen at a:1 (ann)")
 	conns.AddResponse("2", &Response{Secure: []Conn{{Session: 7, Client: "a:2", Established: 2}}})

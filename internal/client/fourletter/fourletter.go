@@ -11,7 +11,7 @@ import (
 	"net"
 	"strings"
 
-	"zebu/status"
+	"zebu/internal/monitor/status"
 )
 
 // maxAnswer is the largest answer in bytes. The longest one that this package reads, mntr of a

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/test/harness/freeport"
 )
 
 // startServer runs a server that answers four-letter words. It never answers the word "hang".

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 )
 
 // Summary is the answer to srvr, and the first part of the answer to stat. The packets and

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 	"zebu/proto"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // Problem is an error or a warning of [Check].

@@ -17,7 +17,7 @@ import (
 
 	"zebu/internal/security/keystore"
 	"zebu/internal/security/pemfile"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // contents is what a store contains.

@@ -13,8 +13,8 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/internal/security/keystore"
+	"zebu/test/harness/certstest"
 )
 
 func TestTrustSettings(t *testing.T) {

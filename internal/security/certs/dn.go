@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // rdnSET is a relative name: one or more attributes. The suffix SET makes package asn1 read it as a

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
+	"zebu/test/harness/level"
 )
 
 type attr struct {

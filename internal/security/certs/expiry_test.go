@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 func TestWarningLevel(t *testing.T) {

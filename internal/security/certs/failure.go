@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // Reason says why a TLS handshake failed. It is a label of metrics.

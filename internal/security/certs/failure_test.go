@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // TestFailures connects clients that a server refuses, and checks the line that each causes in the

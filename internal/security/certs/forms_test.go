@@ -21,9 +21,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/level"
 )
 
 func utf16LE(ascii string) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // FuzzStores reads damaged stores.

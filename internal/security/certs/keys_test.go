@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // withKeys returns options with a key store that has all the pairs.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // TestLinks checks that the first expiry of all certificates is found.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 func TestMatchesHost(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"zebu/internal/security/revocation"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // checkRevocation returns an error if the settings for revocation cannot be used.

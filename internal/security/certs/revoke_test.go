@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 func TestStopEndsWaitForList(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/monitor/loglimit"
 	"zebu/internal/security/revocation"
-	"zebu/internal/sys/loglimit"
 )
 
 // Source has the current certificates of one link. Its methods can be called from several

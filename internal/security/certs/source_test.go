@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/wait"
 )
 
 // newSource returns a source and its log.

@@ -10,8 +10,8 @@ import (
 
 	"zebu/internal/security/certs/ca"
 	"zebu/internal/security/keystore"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/textfile"
 )
 
 // maxStore is the size of the largest file that is read as a store. The authorities of an operating

@@ -18,11 +18,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/peers"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/internal/security/keystore"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/peers"
 )
 
 // find returns the path of a program. Without it the test is skipped, except on CI. Package

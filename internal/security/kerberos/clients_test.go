@@ -16,12 +16,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
 	"zebu/internal/security/kerberos"
-	"zebu/internal/security/kerberos/kdctest"
 	"zebu/proto"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
 )
 
 // clientTimeout limits the run of a client.

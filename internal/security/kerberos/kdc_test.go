@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
-	"zebu/internal/security/kerberos/kdctest"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
 )
 
 const principal = "zookeeper/localhost"

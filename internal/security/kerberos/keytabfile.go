@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // keytabFile is a keytab on disk with usable keys for a principal.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
+	"zebu/test/harness/freeport"
 )
 
 func TestLoginErrors(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/security/kerberos/kdctest"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
 )
 
 // TestLoginUsesHighestVersion logs in with a keytab whose keys were written within the same second.

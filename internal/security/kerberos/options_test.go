@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
 	"zebu/internal/security/kerberos"
 )
 

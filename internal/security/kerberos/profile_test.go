@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/security/kerberos/kdctest"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
 )
 
 // profileOf reads the krb5.conf among some files. DIR in their text stands for their directory.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // relation is a line "name = value" of a krb5.conf.

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
 	"zebu/internal/security/kerberos"
-	"zebu/internal/security/kerberos/kdctest"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
 )
 
 func TestUserTickets(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // TestIterationsOfAFile reads a store with three derivations: checksum, certificates and key.

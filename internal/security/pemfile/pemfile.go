@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // Block is one block of a file.

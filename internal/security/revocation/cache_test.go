@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 // serve starts a web server, and returns its URL.

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 func write(t *testing.T, data []byte) string {

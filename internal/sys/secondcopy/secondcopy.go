@@ -21,8 +21,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/sys/textfile"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/textfile"
 )
 
 // version is a file at one moment.

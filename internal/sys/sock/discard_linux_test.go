@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // A link that suddenly becomes slow drops what is in flight. The kernel would send it for seconds.

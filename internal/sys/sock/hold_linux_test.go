@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/sock"
+	"zebu/test/harness/freeport"
 )
 
 func TestHold(t *testing.T) {

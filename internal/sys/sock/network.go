@@ -13,7 +13,7 @@ type Network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// TestNetwork is nil, except in test binaries that import internal/dev/memnet. It does not change
+// TestNetwork is nil, except in test binaries that import test/harness/memnet. It does not change
 // after initialization.
 var TestNetwork Network
 

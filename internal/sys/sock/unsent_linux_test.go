@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 func TestKernelTakesLittleForAClientThatDoesNotRead(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/need"
-	"zebu/internal/dev/powercut"
+	"zebu/test/harness/need"
+	"zebu/test/harness/powercut"
 )
 
 func TestMissingTemporaryDirectoryNamesTheRemedy(t *testing.T) {

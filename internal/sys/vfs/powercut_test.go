@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/powercut"
+	"zebu/test/harness/powercut"
 )
 
 func TestPowerCutInReplace(t *testing.T) {

@@ -1,4 +1,3 @@
 // Package filetest tests package etcdfile against etcd. etcdutl restores zebu's snapshots, and etcd
-// starts from the result. In the other direction, zebu reads etcd's snapshots. This package is a
-// part of zebu's tests, and is not meant for other modules.
+// starts from the result. In the other direction, zebu reads etcd's snapshots.
 package filetest

@@ -25,10 +25,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/crypto/bcrypt"
 
-	"zebu/auth"
-	"zebu/etcdfile"
+	"zebu/internal/security/etcdauth"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/storage/etcdfile"
 )
 
 const (
@@ -42,12 +42,12 @@ type keySpace struct {
 	*testing.T
 	memory *mvcc.Memory
 	store  *mvcc.Store
-	keeper *auth.Keeper
+	keeper *etcdauth.Keeper
 }
 
 func newKeySpace(t *testing.T) *keySpace {
 	t.Helper()
-	keeper, err := auth.New(auth.Options{Cost: bcrypt.MinCost})
+	keeper, err := etcdauth.New(etcdauth.Options{Cost: bcrypt.MinCost})
 	require.NoError(t, err)
 	s := &keySpace{T: t, memory: &mvcc.Memory{}, keeper: keeper}
 	s.open()

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"zebu/internal/looprules"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -49,7 +48,7 @@ func (c *conn) recordActivity(at proto.Millis) {
 // it.
 func (s *Set) TouchActive(r *replica.Replica, now proto.Millis) {
 	a := &s.active
-	if !a.on || now < a.takenAt+looprules.TouchInterval {
+	if !a.on || now < a.takenAt+replica.TouchInterval {
 		return
 	}
 	a.mu.Lock()

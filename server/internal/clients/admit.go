@@ -3,10 +3,10 @@ package clients
 import (
 	"sync"
 
-	"zebu/internal/sys/admission"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/server/internal/env"
 )
 

@@ -3,9 +3,9 @@ package clients
 import (
 	"testing"
 
-	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 )
 
 // An overloaded server must still take pings and the end of a session. A client must not get

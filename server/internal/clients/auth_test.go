@@ -13,7 +13,7 @@ import (
 	"zebu/internal/security/sasl"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // whoAmI returns the identities of the connection, as scheme and user.

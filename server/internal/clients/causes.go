@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -106,8 +106,8 @@ func (c *conn) recordRefused(cause closeCause) {
 	if session != nil {
 		topic += session.String()
 	}
-	c.env.Incidents.RecordRepeated(incident.Refused, c.remote.String(), topic,
-		func() incident.Event {
+	c.env.Incidents.RecordRepeated(journal.Refused, c.remote.String(), topic,
+		func() journal.Event {
 			c.logTooLarge(cause)
 			in := describeRefused(c.remote, session, cause)
 			in.Logged = isLogged
@@ -118,7 +118,7 @@ func (c *conn) recordRefused(cause closeCause) {
 // describeRefused describes a refused connection. session is nil if no handshake has been read.
 func describeRefused(
 	client fmt.Stringer, session *proto.SessionID, cause closeCause,
-) (in incident.Event) {
+) (in journal.Event) {
 	in.Text = "a connection from " + client.String()
 	switch {
 	case session == nil:
@@ -141,18 +141,18 @@ func (c *conn) recordTooLarge() {
 		c.recordLimit(errLength)
 		return
 	}
-	c.env.Incidents.RecordFunc(incident.Limit, c.remote.Addr().String(), func() incident.Event {
-		in := incident.Event{
+	c.env.Incidents.RecordFunc(journal.Limit, c.remote.Addr().String(), func() journal.Event {
+		in := journal.Event{
 			Session: c.rc.Session.String(),
-			Users:   incident.Users(c.rc.IDs),
+			Users:   journal.Users(c.rc.IDs),
 			Logged:  true,
 		}
 		what := cmp.Or(op, "a request")
 		if path != "" {
-			what, in.Paths = what+" "+incident.Quote(path), []string{path}
+			what, in.Paths = what+" "+journal.Quote(path), []string{path}
 		}
 		in.Text = fmt.Sprintf("%s from %s in session %s has %d bytes, but jute.maxbuffer is %d; "+
-			"the connection was closed", what, incident.Who(c.remote.String(), in.Users),
+			"the connection was closed", what, journal.Who(c.remote.String(), in.Users),
 			in.Session, size, c.env.Config.Limits.MaxBuffer)
 		return in
 	})
@@ -162,7 +162,7 @@ func (c *conn) recordTooLarge() {
 // own.
 func (c *conn) recordLimit(cause closeCause) {
 	addr := c.remote.Addr().String()
-	c.env.Incidents.RecordFunc(incident.Limit, addr, func() incident.Event {
+	c.env.Incidents.RecordFunc(journal.Limit, addr, func() journal.Event {
 		if !c.established {
 			in := describeRefused(c.remote.Addr(), c.requested, cause)
 			in.Logged = cause != errThrottled
@@ -172,7 +172,7 @@ func (c *conn) recordLimit(cause closeCause) {
 			}
 			return in
 		}
-		return incident.Event{
+		return journal.Event{
 			Text:   "a connection from " + addr + " was closed, because " + string(cause),
 			Logged: cause == errLength,
 		}
@@ -220,7 +220,7 @@ func (all *refusals) since(addr netip.Addr, at proto.Millis) closeCause {
 
 // describeAbsence says why the client of a session has no connection.
 func (s *Set) describeAbsence(client *sessionClient, now proto.Millis) string {
-	ago := incident.Span(now-client.endedAt) + " ago"
+	ago := journal.Span(now-client.endedAt) + " ago"
 	text := "its connection closed " + ago
 	if client.cause != "" {
 		text = "this server closed its connection " + ago + ", because " + string(client.cause)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // shrinkBuffer is generic, because sockets have a type of their own on Windows.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // The reader also resets the connection, but only after drainTime.

@@ -3,9 +3,9 @@ package clients_test
 import (
 	"testing"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // A reader that is held up looks quiet, although it has received a write. If its connection is

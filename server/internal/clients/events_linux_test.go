@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // On a slow link, one write blocks for many seconds although the client reads all that arrives.

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/need"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/need"
+	"zebu/test/harness/zktest"
 )
 
 // TestEventForManyClients triggers more watches than the loop flushes itself. Idle clients must get

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // bufferedConn reads ahead, which saves system calls.

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // FuzzConnection sends arbitrary bytes after a handshake. For each n in lens, it sends the next n

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"zebu/conf"
-	"zebu/internal/sys/admission"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/server/admission"
+	"zebu/test/harness/zktest"
 )
 
 func TestEveryOperationHasAKind(t *testing.T) {

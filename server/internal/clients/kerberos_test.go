@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
 	"zebu/internal/security/kerberos"
-	"zebu/internal/security/kerberos/kdctest"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/kdctest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/zktest"
 )
 
 const zookeeperService = "zookeeper/localhost"

@@ -5,18 +5,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/access/limit"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/clientlimit"
 	"zebu/server/internal/env"
 )
 
 // connLimits is the state of a connection for the limits that an operator has set.
 type connLimits struct {
-	rates atomic.Pointer[limit.Client] // nil until a limit is set
+	rates atomic.Pointer[clientlimit.Client] // nil until a limit is set
 
 	// Only the reader uses these.
-	who        limit.Who
+	who        clientlimit.Who
 	identities int // how many the connection had when who was set; they are only added
 	// watchRoom is the number of watches that the client can certainly still set. Watches that fire
 	// make more room, which the reader finds when this is used up.
@@ -51,7 +51,7 @@ func (c *conn) applyLimits(req *replica.Request, reads *directReads) error {
 func (c *conn) identifyForLimits(ids []proto.ID) {
 	all := slices.DeleteFunc(slices.Clone(ids), func(id proto.ID) bool { return id.Scheme == "ip" })
 	all = append(all, proto.ID{Scheme: "ip", ID: c.remote.Addr().WithZone("").String()})
-	c.limits.who = limit.Who{Addr: c.remote.String(), Session: c.rc.Session, IDs: all}
+	c.limits.who = clientlimit.Who{Addr: c.remote.String(), Session: c.rc.Session, IDs: all}
 	c.limits.identities = len(ids)
 	c.limits.rates.Store(c.env.Limits.Client(c.limits.who))
 }
@@ -66,7 +66,7 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	rates := c.limits.rates.Load()
 	// A client gives up its connection after two thirds of its timeout without an answer, and it
 	// may have been idle for one third.
-	longest := min(limit.MaxDelay, env.Duration(c.timeout)/4)
+	longest := min(clientlimit.MaxDelay, env.Duration(c.timeout)/4)
 	if c.isUnresponsive() {
 		if err := c.probe(reads); err != nil {
 			return err
@@ -78,11 +78,11 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	}
 	patience := longest
 	if restoresWatches(req.Op) {
-		patience = limit.NeverRefuse
+		patience = clientlimit.NeverRefuse
 	}
 	wait, ok := rates.Admit(operations, requestOverhead+len(req.Body), patience)
 	if !ok {
-		req.Refuse, wait = limit.ErrRate, rates.RefusalDelay()
+		req.Refuse, wait = clientlimit.ErrRate, rates.RefusalDelay()
 	}
 	if wait == 0 || longest == 0 {
 		return nil
@@ -143,13 +143,13 @@ func (c *conn) limitWatches(req *replica.Request, n int, reads *directReads) err
 	switch {
 	case room >= 0 || adds == 0:
 	case rule.Warn:
-		rule.Report(&c.limits.who, limit.Warned)
+		rule.Report(&c.limits.who, clientlimit.Warned)
 	case restoresWatches(req.Op):
-		rule.Report(&c.limits.who, limit.Closed)
+		rule.Report(&c.limits.who, clientlimit.Closed)
 		return errWatchLimit
 	default:
-		rule.Report(&c.limits.who, limit.Refused)
-		req.Refuse = limit.ErrWatches
+		rule.Report(&c.limits.who, clientlimit.Refused)
+		req.Refuse = clientlimit.ErrWatches
 	}
 	return nil
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // frameOf returns a setData request of n bytes.

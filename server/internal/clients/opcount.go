@@ -1,7 +1,7 @@
 package clients
 
 import (
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
 	"zebu/proto"
 	"zebu/replica"
 )

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/server/internal/env"
@@ -184,8 +184,8 @@ func (p *port) move(addr proto.HostPort) {
 
 func (p *port) accept(ln net.Listener) {
 	ln = sock.ReserveDescriptorsFunc(ln, p.env.Log, func(client net.Addr) {
-		p.env.Incidents.RecordRepeated(incident.Refused, client.String(), string(errDescriptors),
-			func() incident.Event { return describeRefused(client, nil, errDescriptors) })
+		p.env.Incidents.RecordRepeated(journal.Refused, client.String(), string(errDescriptors),
+			func() journal.Event { return describeRefused(client, nil, errDescriptors) })
 	})
 	for {
 		nc, err := ln.Accept()

@@ -9,13 +9,13 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/need"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/server"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/need"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // fixedPortConfig returns a configuration with a client port that stays free while it is closed.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"zebu/status"
+	"zebu/internal/monitor/status"
 )
 
 // counts has the counters of connections that are not metrics.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // bufferedPipe is a pipe with a receive buffer in the kernel, which only readAhead reads. Nobody

@@ -17,15 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/internal/monitor/loglimit"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
+	"zebu/internal/monitor/traffic"
 	"zebu/internal/security/audit"
-	"zebu/internal/sys/loglimit"
-	"zebu/internal/sys/metrics"
-	"zebu/internal/traffic"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/zktest"
 )
 
 func TestOperationsAreCountedAsInZooKeeper(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/incident"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // watcher returns a client with recursive watches. It reads nothing until open is called.
@@ -173,7 +173,7 @@ func TestEventBudgetClosesTheLargestFrozenWatchers(t *testing.T) {
 			r.settle()
 			assert.Len(t, small.take(), 2+3*eventsPerMB)
 		}
-		assert.Contains(t, r.incidents(incident.Limit)[0].Text, errEventBudget)
+		assert.Contains(t, r.incidents(journal.Limit)[0].Text, errEventBudget)
 	})
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/delay"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 func TestSlowRequestIsDescribed(t *testing.T) {
@@ -41,15 +41,15 @@ func TestSlowRequestIsDescribed(t *testing.T) {
 
 			what, failure := c.op, ""
 			if c.path != "" {
-				what += " " + incident.Quote(c.path)
+				what += " " + journal.Quote(c.path)
 			}
 			if c.of != "" {
 				failure = " and failed (" + c.of + ")"
 			}
-			in := r.onlyEvent(incident.SlowRequest)
+			in := r.onlyEvent(journal.SlowRequest)
 			r.equal("text", in.Text, fmt.Sprintf("slow request: %s%s from %s in session %v took "+
 				"500 ms%s: 500 ms being logged and applied with other writes", what, c.size,
-				incident.Who(client.addr, []string{"alice"}), client.session.SessionID, failure))
+				journal.Who(client.addr, []string{"alice"}), client.session.SessionID, failure))
 			r.equal("client", in.Client, client.addr)
 			r.equal("session", in.Session, client.session.SessionID)
 			r.equal("users", in.Users, []string{"alice"})
@@ -64,7 +64,7 @@ func TestSlowRequestIsDescribed(t *testing.T) {
 
 // slowRequests returns the operation, the path, the main stage and the time of each slow request.
 func (r *rig) slowRequests() (all []string) {
-	for _, in := range r.incidents(incident.SlowRequest) {
+	for _, in := range r.incidents(journal.SlowRequest) {
 		all = append(all, fmt.Sprintf("%s %v %s %d",
 			in.Facts["operation"], in.Paths, in.Facts["stage"], in.Millis))
 	}
@@ -152,8 +152,8 @@ func TestExpiryIsRecordedWithItsClient(t *testing.T) {
 				c.hangUp()
 			}
 			r.pass(2000)
-			in := r.onlyEvent(incident.SessionExpired)
-			want := cause + "; it loses 1 ephemeral node: " + incident.Quote("/lock")
+			in := r.onlyEvent(journal.SessionExpired)
+			want := cause + "; it loses 1 ephemeral node: " + journal.Quote("/lock")
 			if !strings.HasSuffix(in.Text, want) {
 				t.Errorf("got %q, want the end %q", in.Text, want)
 			}
@@ -170,7 +170,7 @@ func TestClosedSessionIsNoExpiry(t *testing.T) {
 	for _, xid := range []int32{0, 1} { // the leader's own closeSession has the xid 0
 		withRig(t, nil, func(r *rig) {
 			r.connect().send(closeFrame(xid))
-			r.equal("expiries", len(r.incidents(incident.SessionExpired)), 0)
+			r.equal("expiries", len(r.incidents(journal.SessionExpired)), 0)
 		})
 	}
 }
@@ -180,7 +180,7 @@ func TestLearnerRecordsTheExpiryOfItsClient(t *testing.T) {
 	for _, closes := range []bool{false, true} {
 		withRig(t, asMember, func(r *rig) {
 			learner := replica.New(replica.Options{})
-			learner.KeepEndings(incident.MaxNames)
+			learner.KeepEndings(journal.MaxNames)
 			learn := func() {
 				for _, txn := range r.txns {
 					require.NoError(r.t, learner.Apply(txn))
@@ -201,7 +201,7 @@ func TestLearnerRecordsTheExpiryOfItsClient(t *testing.T) {
 			r.pass(2000)
 			learn()
 			var got []string
-			for _, in := range r.incidents(incident.SessionExpired) {
+			for _, in := range r.incidents(journal.SessionExpired) {
 				got = append(got, in.Client)
 			}
 			r.equal(fmt.Sprint("expired clients after closeSession: ", closes), got, want)
@@ -218,7 +218,7 @@ func TestExpiryNamesTheLastConnectionOfASession(t *testing.T) {
 		second.send(resume.Append(nil))
 		first.want("the first connection", "end")
 		r.pass(2000)
-		in := r.onlyEvent(incident.SessionExpired)
+		in := r.onlyEvent(journal.SessionExpired)
 		r.equal("client", in.Client, second.addr)
 		r.equal("was connected", strings.Contains(in.Text, "open but idle"), true)
 	})
@@ -234,7 +234,7 @@ func TestExpiryOfAnUnknownClientIsRecorded(t *testing.T) {
 			clear(r.sessions.bySession)
 			r.pass(2000)
 			want += "; it had no ephemeral nodes"
-			if got := r.onlyEvent(incident.SessionExpired).Text; !strings.HasSuffix(got, want) {
+			if got := r.onlyEvent(journal.SessionExpired).Text; !strings.HasSuffix(got, want) {
 				t.Errorf("got %q, want the end %q", got, want)
 			}
 		})
@@ -410,7 +410,7 @@ func TestFirstWriteNamesItsSession(t *testing.T) {
 		r.connect().send(syncFrame(1))
 		c := r.connect()
 		c.send(createFrame(1, "/a"), createFrame(2, "/b"))
-		r.equal("client", r.onlyEvent(incident.Session).Client, c.addr)
+		r.equal("client", r.onlyEvent(journal.Session).Client, c.addr)
 	})
 }
 
@@ -420,7 +420,7 @@ func TestExpiryNamesTheServersOwnFault(t *testing.T) {
 		r.env.Delays.Add(delay.Election, 0, 800)
 		r.pass(2000)
 		const want = "this server had no leader for 800 ms of that time"
-		assert.Contains(t, r.onlyEvent(incident.SessionExpired).Text, want)
+		assert.Contains(t, r.onlyEvent(journal.SessionExpired).Text, want)
 	})
 }
 
@@ -434,7 +434,7 @@ func TestSessionThatIsClosedElsewhereHasNotExpired(t *testing.T) {
 		r.state.Unlock()
 		r.settle()
 		r.equal("sessions", r.replica.Sessions().Len(), 0)
-		r.equal("expiries", len(r.incidents(incident.SessionExpired)), 0)
+		r.equal("expiries", len(r.incidents(journal.SessionExpired)), 0)
 	})
 }
 
@@ -465,13 +465,13 @@ func TestExpiryNamesWhatTheServerHasDone(t *testing.T) {
 			c.hangUp()
 			r.connect()
 			r.dial()
-			r.onlyEvent(incident.Limit)
+			r.onlyEvent(journal.Limit)
 		},
 	} {
 		withRig(t, func(c *conf.Config) { c.Limits.MaxClientCnxns = 1 }, func(r *rig) {
 			happen(r, r.dial().open(1000))
 			r.pass(2000)
-			got := r.onlyEvent(incident.SessionExpired).Text
+			got := r.onlyEvent(journal.SessionExpired).Text
 			if !strings.Contains(got, want) || strings.Contains(got, "did not reconnect") {
 				t.Errorf("got %q, want %q as the cause", got, want)
 			}
@@ -483,7 +483,7 @@ func TestOversizedRequestIsNamed(t *testing.T) {
 	withRig(t, func(c *conf.Config) { c.Limits.MaxBuffer = 1000 }, func(r *rig) {
 		c := r.connect()
 		c.write(append(proto.AppendInt32(nil, 2000), createFrame(1, "/big")...))
-		got := r.onlyEvent(incident.Limit)
+		got := r.onlyEvent(journal.Limit)
 		assert.Equal(t, fmt.Sprintf("create /big from %s in session %v has 2000 bytes, but "+
 			"jute.maxbuffer is 1000; the connection was closed", c.addr, c.session.SessionID),
 			got.Text)

@@ -17,7 +17,7 @@ import (
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // failingConn is the server's end of a connection on which nothing arrives but an error.

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // tenASecond limits the requests of an address. A client may be one second ahead of that.
@@ -132,7 +132,7 @@ func TestAddressCountsOnceWhateverTheIdentities(t *testing.T) {
 			r.pass(1)
 			c.want("after it", "1 OK")
 			r.equal("identities of the visitor", visitor.conn().rc.IDs, ids)
-			in := r.onlyEvent(incident.Limit)
+			in := r.onlyEvent(journal.Limit)
 			r.equal("client in the incident", in.Client, c.addr)
 			r.equal("session in the incident", in.Session, c.session.SessionID)
 		})
@@ -148,7 +148,7 @@ func TestWatchLimitCountsOnlyNewWatches(t *testing.T) {
 		r.release()
 		c.want("up to the limit", "1 OK", "2 NONODE", "3 NONODE", "4 NONODE", "5 NONODE",
 			"6 BADARGUMENTS", "7 NONODE")
-		r.onlyEvent(incident.Limit)
+		r.onlyEvent(journal.Limit)
 	})
 }
 
@@ -158,7 +158,7 @@ func TestWatchLimitThatWarnsHoldsNothingUp(t *testing.T) {
 		c := r.connect()
 		c.send(watchFrame(1, "/a"), watchFrame(2, "/b"), watchFrame(3, "/a"))
 		c.want("over the limit", "1 NONODE", "2 NONODE", "3 NONODE")
-		r.onlyEvent(incident.Limit)
+		r.onlyEvent(journal.Limit)
 		r.holdsCommit = true
 		c.send(createFrame(4, "/x"), watchFrame(5, "/c"), createFrame(6, "/y"))
 		r.equal("writes in flight", len(r.txns), 2)

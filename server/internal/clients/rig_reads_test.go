@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/incident"
-	"zebu/internal/sys/admission"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/server/admission"
+	"zebu/test/harness/zktest"
 )
 
 // roomyFrame is a read that exceeds the first buffer. So the reader takes what follows it at once.
@@ -151,7 +151,7 @@ func TestClientThatRestoresTooManyWatchesIsClosed(t *testing.T) {
 			lists := &proto.SetWatches{ExistWatches: []string{"/a", "/b"}}
 			c.send(zktest.Request(-8, proto.OpSetWatches, lists))
 			c.want(fmt.Sprint("with a limit of ", most), want)
-			r.equal("incidents", len(r.incidents(incident.Limit)), 2-most)
+			r.equal("incidents", len(r.incidents(journal.Limit)), 2-most)
 		})
 	}
 }

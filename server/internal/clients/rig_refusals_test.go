@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/session"
 )
@@ -28,7 +28,7 @@ func TestRefusedHandshakeNamesClientSessionAndReason(t *testing.T) {
 		withRig(t, func(c *conf.Config) { c.Tree.Keeper = true }, func(r *rig) {
 			c := r.dial()
 			c.send(resumeFrame(0x77, change))
-			in := r.onlyEvent(incident.Refused)
+			in := r.onlyEvent(journal.Refused)
 			assert.Regexp(r.t, c.addr+" for session 0x77 was refused, because .*"+reason, in.Text)
 			r.equal("session", in.Session, "0x77")
 			r.equal("lines in the log", r.logs.FilterMessage(in.Text).Len(), 1)
@@ -52,7 +52,7 @@ func TestRefusalsWithoutASessionAreRecorded(t *testing.T) {
 			r.dial().hangUp() // a health check is no refusal
 			act(r.dial())
 			r.settle()
-			assert.Contains(r.t, r.onlyEvent(incident.Refused).Text, string(cause))
+			assert.Contains(r.t, r.onlyEvent(journal.Refused).Text, string(cause))
 		})
 	}
 }

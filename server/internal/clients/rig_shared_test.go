@@ -12,7 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 const popularSize = 500_000

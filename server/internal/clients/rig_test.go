@@ -18,17 +18,17 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/incident"
-	"zebu/internal/sys/admission"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/state"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/zktest"
 )
 
 const (
@@ -76,7 +76,7 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 	options := replica.Options{Tick: rigTick, MaxSessionTimeout: 60_000, Audit: cfg.Audit}
 	options.Znode.ExtendedTypes, options.Znode.Keeper = true, cfg.Tree.Keeper
 	r.replica = replica.New(options)
-	r.replica.KeepEndings(incident.MaxNames)
+	r.replica.KeepEndings(journal.MaxNames)
 	r.replica.Advance(e.Clock())
 	r.replica.LendLog(r)
 	require.NoError(r.t, r.replica.Lead())
@@ -217,12 +217,12 @@ func (r *rig) totals() (st status.Server) {
 	return st
 }
 
-func (r *rig) incidents(kind incident.Kind) []incident.Event {
-	return r.env.Incidents.Latest(incident.Query{Kinds: []incident.Kind{kind}})
+func (r *rig) incidents(kind journal.Kind) []journal.Event {
+	return r.env.Incidents.Latest(journal.Query{Kinds: []journal.Kind{kind}})
 }
 
 // onlyEvent returns the event of a kind, of which there must be one.
-func (r *rig) onlyEvent(kind incident.Kind) incident.Event {
+func (r *rig) onlyEvent(kind journal.Kind) journal.Event {
 	r.t.Helper()
 	all := r.incidents(kind)
 	if len(all) != 1 {

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/looprules"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/replica"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/zktest"
 )
 
 // resumeTime is a little more than a reader waits for a loop that seems stalled.
@@ -122,7 +122,7 @@ func TestActiveClientsAreReportedWithoutATick(t *testing.T) {
 			return c.conn().activity.reported
 		}
 		for range 3 {
-			r.stall(looprules.TouchInterval - 1)
+			r.stall(replica.TouchInterval - 1)
 			c.send(pingFrame())
 			c.send(pingFrame())
 			at := r.env.Now()

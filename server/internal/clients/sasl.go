@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
+	"zebu/internal/monitor/loglimit"
 	"zebu/internal/security/kerberos"
 	"zebu/internal/security/sasl"
-	"zebu/internal/sys/loglimit"
 	"zebu/proto"
 	"zebu/replica"
 )

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
 	"zebu/internal/security/certs"
 	"zebu/proto"
 )

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 func TestWhoLacksAnEnforcedScheme(t *testing.T) {

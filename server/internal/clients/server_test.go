@@ -8,11 +8,11 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
 	"zebu/replica"
 	"zebu/server"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 type wholeServer = server.Server

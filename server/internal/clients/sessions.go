@@ -5,7 +5,7 @@ import (
 	"maps"
 	"net/netip"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -84,13 +84,13 @@ func (c *conn) nameWriter(req *replica.Request, now proto.Millis) {
 	}
 	all.named++
 	s.named, s.namedAt, s.namedIDs = all.named, now, len(req.IDs)
-	c.env.Incidents.RecordFunc(incident.Session, s.client, func() incident.Event {
-		id, users := c.rc.Session.String(), incident.Users(req.IDs)
-		return incident.Event{
-			Text:    "session " + id + " writes from " + incident.Who(s.client, users),
+	c.env.Incidents.RecordFunc(journal.Session, s.client, func() journal.Event {
+		id, users := c.rc.Session.String(), journal.Users(req.IDs)
+		return journal.Event{
+			Text:    "session " + id + " writes from " + journal.Who(s.client, users),
 			Session: id,
 			Users:   users,
-			Facts:   incident.PasswordTags(req.IDs),
+			Facts:   journal.PasswordTags(req.IDs),
 		}
 	})
 }
@@ -104,16 +104,16 @@ func (s *Set) RecordEndings(r *replica.Replica) {
 		delete(all.bySession, e.Session)
 		switch {
 		case e.Session == 0:
-			s.env.Incidents.RecordFunc(incident.LeaseExpired, "",
-				func() incident.Event { return describeLeaseExpiry(&e) })
+			s.env.Incidents.RecordFunc(journal.LeaseExpired, "",
+				func() journal.Event { return describeLeaseExpiry(&e) })
 		case r.Orders().Ends(e.Session) && e.Expired && (e.Decided || client != nil):
 			s.env.Incidents.Record(describeOrderedExpiry(&e, client))
 		case client != nil && e.Expired && (e.Decided || !client.closes):
-			s.env.Incidents.RecordFunc(incident.SessionExpired, client.client,
-				func() incident.Event { return s.describeExpiry(&e, client) })
+			s.env.Incidents.RecordFunc(journal.SessionExpired, client.client,
+				func() journal.Event { return s.describeExpiry(&e, client) })
 		case e.Decided:
-			s.env.Incidents.RecordFunc(incident.SessionExpired, "",
-				func() incident.Event { return s.describeRemoteExpiry(&e) })
+			s.env.Incidents.RecordFunc(journal.SessionExpired, "",
+				func() journal.Event { return s.describeRemoteExpiry(&e) })
 		}
 	}
 	if len(all.bySession) > all.sweepAt {
@@ -127,13 +127,13 @@ func (s *Set) RecordEndings(r *replica.Replica) {
 }
 
 // describeExpiry describes the expiry of a session whose client this server has had.
-func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.Event {
+func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) journal.Event {
 	client.update()
-	now, users := s.env.Now(), incident.Users(client.ids)
+	now, users := s.env.Now(), journal.Users(client.ids)
 	silence := now - client.lastSeen
 	text := fmt.Sprintf("session %v of %s expired: its timeout is %s, and its last contact was "+
-		"%s ago; ", e.Session, incident.Who(client.client, users), incident.Span(client.timeout),
-		incident.Span(silence))
+		"%s ago; ", e.Session, journal.Who(client.client, users), journal.Span(client.timeout),
+		journal.Span(silence))
 	switch {
 	case silence < client.timeout:
 		text += "the leader did not learn of that in time"
@@ -156,57 +156,57 @@ func (s *Set) describeExpiry(e *replica.Ending, client *sessionClient) incident.
 }
 
 // describeRemoteExpiry describes the expiry of a session whose client this server does not know.
-func (s *Set) describeRemoteExpiry(e *replica.Ending) incident.Event {
+func (s *Set) describeRemoteExpiry(e *replica.Ending) journal.Event {
 	text := fmt.Sprintf("session %v expired: no contact with any server within its timeout of %s",
-		e.Session, incident.Span(e.Timeout))
+		e.Session, journal.Span(e.Timeout))
 	first := &s.env.Config.Quorum.Config // as it was at the start
 	members := first.Voters().Union(first.Observers())
 	if !s.isMember {
 		text += "; its client has not connected since this server started"
-	} else if creator, isKnown := incident.SessionServer(e.Session, members); isKnown {
+	} else if creator, isKnown := journal.SessionServer(e.Session, members); isKnown {
 		text += fmt.Sprintf("; it was opened on server %d", creator)
 	}
 	return describeLoss(e, text, "ephemeral node")
 }
 
 // describeOrderedExpiry describes the end of a session on an order. client may be nil.
-func describeOrderedExpiry(e *replica.Ending, client *sessionClient) incident.Event {
+func describeOrderedExpiry(e *replica.Ending, client *sessionClient) journal.Event {
 	var address, of string
 	var users []string
 	if client != nil {
 		client.update()
-		address, users = client.client, incident.Users(client.ids)
-		of = " of " + incident.Who(address, users)
+		address, users = client.client, journal.Users(client.ids)
+		of = " of " + journal.Who(address, users)
 	}
 	text := fmt.Sprintf("session %v%s expired: terminated by an administrator", e.Session, of)
 	in := describeLoss(e, text, "ephemeral node")
-	in.Kind, in.Client, in.Users, in.Routine = incident.SessionExpired, address, users, true
+	in.Kind, in.Client, in.Users, in.Routine = journal.SessionExpired, address, users, true
 	return in
 }
 
-func describeLeaseExpiry(e *replica.Ending) incident.Event {
+func describeLeaseExpiry(e *replica.Ending) journal.Event {
 	text := fmt.Sprintf("lease %016x expired: no keepalive reached the leader within its "+
-		"TTL of %s", uint64(e.Lease), incident.Span(e.Timeout))
+		"TTL of %s", uint64(e.Lease), journal.Span(e.Timeout))
 	in := describeLoss(e, text, "key")
 	in.Session, in.Etcd = proto.SessionID(e.Lease).String(), true
 	return in
 }
 
 // describeLoss adds what is deleted with a session or lease to a text.
-func describeLoss(e *replica.Ending, text, noun string) incident.Event {
+func describeLoss(e *replica.Ending, text, noun string) journal.Event {
 	if e.Total == 0 {
 		text += "; it had no " + noun + "s"
 	} else {
-		text += "; it loses " + incident.Count(e.Total, noun) + ": " +
-			incident.List(e.Names, e.Total)
+		text += "; it loses " + journal.Count(e.Total, noun) + ": " +
+			journal.List(e.Names, e.Total)
 	}
-	return incident.Event{
+	return journal.Event{
 		Text:    text,
 		Session: e.Session.String(),
 		Paths:   e.Names,
 		Facts: map[string]string{
-			"timeout":            fmt.Sprint(int64(e.Timeout)),
-			incident.DeletedFact: fmt.Sprint(e.Total),
+			"timeout":           fmt.Sprint(int64(e.Timeout)),
+			journal.DeletedFact: fmt.Sprint(e.Total),
 		},
 	}
 }

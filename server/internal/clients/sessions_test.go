@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
@@ -69,7 +69,7 @@ func TestWritersAreNamed(t *testing.T) {
 	} {
 		c.set.sessions.named += step.others
 		c.nameWriter(&replica.Request{Op: step.op, IDs: step.ids}, step.now)
-		named := c.env.Incidents.Latest(incident.Query{Kinds: []incident.Kind{incident.Session}})
+		named := c.env.Incidents.Latest(journal.Query{Kinds: []journal.Kind{journal.Session}})
 		if len(named) != step.want {
 			t.Fatalf("step %d: the session has been named %d times, want %d",
 				i, len(named), step.want)

@@ -9,15 +9,15 @@ import (
 	"sync/atomic"
 
 	"zebu/conf"
-	"zebu/internal/sys/admission"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/state"
-	"zebu/status"
 )
 
 // Options are the arguments of [New].

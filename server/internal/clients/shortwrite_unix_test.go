@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/env"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // socketOutbox is an outbox on a TCP connection, and the bytes that its client must receive.

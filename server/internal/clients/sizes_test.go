@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
-	"zebu/internal/dev/wait"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // Requests reach the server in pieces that end near the boundaries of frames and buffers. The sizes

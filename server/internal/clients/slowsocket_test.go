@@ -7,10 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // On real sockets, the reader writes replies itself until the socket is full, and then receives

@@ -5,11 +5,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/dev/wait"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
-	"zebu/status"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // countsOf returns the number of observations for each key.

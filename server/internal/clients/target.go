@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
 	"zebu/replica"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
 	"zebu/replica"
 )

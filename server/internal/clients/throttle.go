@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
 	"zebu/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"zebu/conf"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
 	"zebu/proto"
 )
 

@@ -18,15 +18,15 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
-	"zebu/internal/dev/need"
-	"zebu/internal/dev/wait"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/need"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // tlsServer is a server with a port for TLS, and what its clients need.

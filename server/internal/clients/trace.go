@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/delay"
@@ -156,11 +156,11 @@ var (
 	loopCauses = []delay.Cause{delay.Paused, delay.Election, delay.LogDisk, delay.Busy}
 	readCauses = []delay.Cause{delay.Paused, delay.Election, delay.Busy}
 
-	heldStage = incident.Stage{
+	heldStage = journal.Stage{
 		Name: "earlier-writes",
 		Text: "waiting for earlier writes of its session, or for the leader to confirm the session",
 	}
-	readerStage = incident.Stage{
+	readerStage = journal.Stage{
 		Name: "connection",
 		Text: "queued, waiting for earlier requests on its connection, or for the client to read " +
 			"their responses",
@@ -169,7 +169,7 @@ var (
 
 // recordSlow records a request that the loop has taken. index is its place in the trace, or -1.
 func (c *conn) recordSlow(r *takenRequest, index int, code proto.ErrCode, now proto.Millis) {
-	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Event {
+	c.env.Incidents.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
 		delays, path, rest := c.env.Delays, "", heldStage
 		if index >= 0 {
 			path = c.trace.pathAt(index)
@@ -188,7 +188,7 @@ func (c *conn) traceRead(req *replica.Request, code proto.ErrCode, now proto.Mil
 	if !c.isSlow(now - req.At) {
 		return
 	}
-	c.env.Incidents.RecordFunc(incident.SlowRequest, c.trace.client, func() incident.Event {
+	c.env.Incidents.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
 		stages := c.env.Delays.Explain(nil, req.At, now, readerStage, readCauses...)
 		return c.describeSlow(&takenRequest{op: req.Op, ids: req.IDs}, tracedPath(req), code, stages)
 	})
@@ -198,11 +198,11 @@ func (c *conn) traceRead(req *replica.Request, code proto.ErrCode, now proto.Mil
 const largeRequest = 10 << 10
 
 func (c *conn) describeSlow(
-	r *takenRequest, path string, code proto.ErrCode, stages []incident.Stage,
-) incident.Event {
-	what, failure, users := r.op.String(), "", incident.Users(r.ids)
+	r *takenRequest, path string, code proto.ErrCode, stages []journal.Stage,
+) journal.Event {
+	what, failure, users := r.op.String(), "", journal.Users(r.ids)
 	if path != "" {
-		what += " " + incident.Quote(path)
+		what += " " + journal.Quote(path)
 	}
 	if r.size >= largeRequest {
 		what += fmt.Sprintf(" (%d KiB)", r.size>>10)
@@ -210,8 +210,8 @@ func (c *conn) describeSlow(
 	if code != proto.OK {
 		failure = code.Error()
 	}
-	what += fmt.Sprintf(" from %s in session %v", incident.Who(c.trace.client, users), c.rc.Session)
-	in := incident.Slow(what, failure, stages)
+	what += fmt.Sprintf(" from %s in session %v", journal.Who(c.trace.client, users), c.rc.Session)
+	in := journal.Slow(what, failure, stages)
 	in.Session, in.Users, in.Facts["operation"] = c.rc.Session.String(), users, r.op.String()
 	if path != "" {
 		in.Paths = []string{path}

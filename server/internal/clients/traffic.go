@@ -1,8 +1,8 @@
 package clients
 
 import (
-	"zebu/internal/incident"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -122,7 +122,7 @@ func (c *conn) trafficClient() traffic.Client {
 	}
 	for _, id := range c.rc.IDs {
 		if id.Scheme != "ip" && id.Scheme != "super" {
-			name := incident.UserName(id, c.rc.IDs)
+			name := journal.UserName(id, c.rc.IDs)
 			client.Identity = id.Scheme + ":" + name[:min(len(name), maxQueuedPath)]
 			break
 		}

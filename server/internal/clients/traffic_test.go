@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/zktest"
 )
 
 // multi is the body of a transaction that checks one node and changes another.

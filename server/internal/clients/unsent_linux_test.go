@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/wait"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
 	"zebu/server/internal/clients"
-	"zebu/server/internal/zktest"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // On a slow link, the kernel's send buffer lasts for seconds. The client would rely on its locks

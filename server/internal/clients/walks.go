@@ -1,9 +1,9 @@
 package clients
 
 import (
-	"zebu/internal/sys/admission"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/admission"
 	"zebu/znode"
 )
 

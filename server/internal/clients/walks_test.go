@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/sys/admission"
 	"zebu/proto"
-	"zebu/server/internal/zktest"
+	"zebu/server/admission"
+	"zebu/test/harness/zktest"
 )
 
 func TestOnlyLargeSubtreesNeedATurn(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
@@ -29,7 +29,7 @@ const (
 	numCauses
 )
 
-var stages = [numCauses]incident.Stage{
+var stages = [numCauses]journal.Stage{
 	Paused:   {Name: "paused", Text: "while this server's process was paused"},
 	Election: {Name: "election", Text: "waiting for a leader"},
 	LogDisk:  {Name: "disk", Text: "waiting for this server's transaction log disk"},
@@ -39,8 +39,8 @@ var stages = [numCauses]incident.Stage{
 
 // The stages that remain if no cause applies.
 var (
-	Queue = incident.Stage{Name: "queue", Text: "queued behind other requests"}
-	Read  = incident.Stage{Name: "read", Text: "reading, or waiting for memory for the response"}
+	Queue = journal.Stage{Name: "queue", Text: "queued behind other requests"}
+	Read  = journal.Stage{Name: "read", Text: "reading, or waiting for memory for the response"}
 )
 
 const (
@@ -62,7 +62,7 @@ type period struct{ from, to proto.Millis }
 
 // Tracker has the latest periods of each cause. Any goroutine may use it.
 type Tracker struct {
-	journal   *incident.Journal
+	journal   *journal.Journal
 	slowWrite proto.Millis // 0 if no write is slow
 	// longWrite is the time of a write that can make a request slow, or 0. A request waits for two
 	// writes: the current one, and its own.
@@ -81,7 +81,7 @@ type Tracker struct {
 }
 
 // NewTracker returns a tracker that records slow writes and pauses in a journal. c may be nil.
-func NewTracker(c *conf.Config, journal *incident.Journal) *Tracker {
+func NewTracker(c *conf.Config, journal *journal.Journal) *Tracker {
 	t := &Tracker{journal: journal, minWrite: minPeriod}
 	if c != nil {
 		t.slowWrite = max(0, proto.Millis(c.Log.FsyncWarn.Milliseconds()))
@@ -104,13 +104,13 @@ func (t *Tracker) SetCommitText(text string, election proto.Millis) {
 }
 
 // CommitStage returns the stage of a write that the loop has taken at a time.
-func (t *Tracker) CommitStage(at proto.Millis) incident.Stage {
+func (t *Tracker) CommitStage(at proto.Millis) journal.Stage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at < t.electionAt {
-		return incident.Stage{Name: "commit", Text: t.before}
+		return journal.Stage{Name: "commit", Text: t.before}
 	}
-	return incident.Stage{Name: "commit", Text: t.commit}
+	return journal.Stage{Name: "commit", Text: t.commit}
 }
 
 // Begin begins a period. Only one goroutine at a time may begin and end those of a cause.
@@ -134,10 +134,10 @@ func (t *Tracker) EndWrite(c Cause, now proto.Millis, what, setting string) {
 	if !isSlow && (c != LogDisk || !t.admitLongWrite(took, now)) {
 		return
 	}
-	t.journal.Record(incident.Event{
-		Kind: incident.SlowDisk,
+	t.journal.Record(journal.Event{
+		Kind: journal.SlowDisk,
 		Text: fmt.Sprintf("slow disk: a write of %s took %s; check the disk of %s",
-			what, incident.Span(took), setting),
+			what, journal.Span(took), setting),
 		Routine: !isSlow,
 		Millis:  took,
 	})
@@ -186,7 +186,7 @@ func (t *Tracker) addLocked(c Cause, p period) {
 		last := list[len(list)-1]
 		p, list = period{min(p.from, last.from), max(p.to, last.to)}, list[:len(list)-1]
 	}
-	t.periods[c] = incident.Last(append(list, p), maxPeriods)
+	t.periods[c] = journal.Last(append(list, p), maxPeriods)
 }
 
 // WatchForPauses says that from now on, Running is called at least at the given interval. The
@@ -212,9 +212,9 @@ func (t *Tracker) Running(now proto.Millis) {
 	t.ranAt = max(t.ranAt, now)
 	t.mu.Unlock()
 	if paused {
-		t.journal.Record(incident.Event{
-			Kind: incident.Stall,
-			Text: incident.PauseText + incident.Span(gap) +
+		t.journal.Record(journal.Event{
+			Kind: journal.Stall,
+			Text: journal.PauseText + journal.Span(gap) +
 				": the process or its host was suspended, swapped out or starved of CPU",
 			Millis: gap,
 		})

@@ -9,11 +9,11 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 )
 
-func newTracker() (*Tracker, *incident.Journal) {
-	c, j := &conf.Config{}, incident.NewJournal(zap.NewNop())
+func newTracker() (*Tracker, *journal.Journal) {
+	c, j := &conf.Config{}, journal.NewJournal(zap.NewNop())
 	c.Log.FsyncWarn = time.Second
 	return NewTracker(c, j), j
 }
@@ -27,7 +27,7 @@ func TestEachMomentCountsOnce(t *testing.T) {
 	tr.Begin(Election, 4000)
 	stages := tr.Explain(nil, 500, 3000, Queue, Election, LogDisk, Busy)
 	stages = tr.Explain(stages, 3000, 6000, tr.CommitStage(3000), Election, LogDisk, Busy)
-	in := incident.Slow("x", "", stages)
+	in := journal.Slow("x", "", stages)
 	const want = "slow request: x took 5.5 s: 2.0 s waiting for a leader; 1.5 s waiting for " +
 		"this server's transaction log disk; 1.0 s being logged and applied with other " +
 		"writes; 800 ms queued behind other requests"
@@ -46,22 +46,22 @@ func TestPauseIsNoSlowDisk(t *testing.T) {
 	tr.Running(5800)
 	tr.Running(6600)
 	tr.EndWrite(LogDisk, 7000, "the log", "dataLogDir")
-	all := j.Latest(incident.Query{})
+	all := j.Latest(journal.Query{})
 	require.Len(t, all, 2)
-	assert.Equal(t, incident.Stall, all[0].Kind)
-	assert.Equal(t, incident.SlowDisk, all[1].Kind)
+	assert.Equal(t, journal.Stall, all[0].Kind)
+	assert.Equal(t, journal.SlowDisk, all[1].Kind)
 	assert.EqualValues(t, 2000, all[1].Millis)
 }
 
 func TestMemberNamesDiskThatMakesRequestsSlow(t *testing.T) {
-	c, j := conf.Default(), incident.NewJournal(zap.NewNop())
+	c, j := conf.Default(), journal.NewJournal(zap.NewNop())
 	c.Quorum.Standalone = false
 	tr := NewTracker(c, j)
 	for _, write := range []period{{0, 200}, {200, 500}, {500, 1200}, {1200, 3200}} {
 		tr.Begin(LogDisk, write.from)
 		tr.EndWrite(LogDisk, write.to, "the log", "dataLogDir")
 	}
-	all := j.Latest(incident.Query{})
+	all := j.Latest(journal.Query{})
 	if len(all) != 2 || all[0].Millis != 300 || all[0].IsProblem() || !all[1].IsProblem() {
 		t.Errorf("got %+v, want a routine write of 300 ms, and a problem", all)
 	}

@@ -3,7 +3,7 @@ package delay
 import (
 	"slices"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
@@ -56,10 +56,10 @@ func length(list []period) (sum proto.Millis) {
 // Explain adds the stages of a part of a request's time to those of its other parts. Only the given
 // causes can have delayed that part. What they do not explain belongs to the stage rest.
 func (t *Tracker) Explain(
-	all []incident.Stage, from, to proto.Millis, rest incident.Stage, causes ...Cause,
-) []incident.Stage {
-	add := func(s incident.Stage, took proto.Millis) {
-		i := slices.IndexFunc(all, func(o incident.Stage) bool { return o.Name == s.Name })
+	all []journal.Stage, from, to proto.Millis, rest journal.Stage, causes ...Cause,
+) []journal.Stage {
+	add := func(s journal.Stage, took proto.Millis) {
+		i := slices.IndexFunc(all, func(o journal.Stage) bool { return o.Name == s.Name })
 		if i < 0 {
 			i, all = len(all), append(all, s)
 		}
@@ -91,7 +91,7 @@ func (t *Tracker) OwnFault(from, to proto.Millis) string {
 		{Busy, "this server itself was stalled for "},
 	} {
 		if took := shares[fault.cause]; took > (to-from)/4 && took > 0 {
-			return "; " + fault.text + incident.Span(took) + " of that time"
+			return "; " + fault.text + journal.Span(took) + " of that time"
 		}
 	}
 	return ""

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/datadir"
 )
 
 // quotaTolerance is by how much a file system's count of bytes may differ from this server's.

@@ -12,14 +12,14 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/access/limit"
-	"zebu/internal/client/roster"
-	"zebu/internal/etcd/etcdmetrics"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/metrics"
 	"zebu/internal/sys/memory"
-	"zebu/internal/sys/metrics"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/clientlimit"
+	"zebu/server/etcdmetrics"
 	"zebu/server/internal/delay"
 )
 
@@ -31,10 +31,10 @@ type Env struct {
 	Etcd     *etcdmetrics.Server // the metrics that have etcd's names
 	Start    time.Time           // zero of the monotonic clock
 	Problems Problems
-	Ports    roster.Book // the ports of all members
+	Ports    memberinfo.Book // the ports of all members
 	// Incidents records what an operator will ask about afterwards.
-	Incidents *incident.Journal
-	Limits    *limit.Limiter // the limits for clients
+	Incidents *journal.Journal
+	Limits    *clientlimit.Limiter // the limits for clients
 	Delays    *delay.Tracker
 	// DataDisk and LogDisk are for dataDir and dataLogDir. They are the same if those are.
 	DataDisk, LogDisk *Disk
@@ -56,7 +56,7 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 	if met == nil {
 		met = metrics.New()
 	}
-	incidents := incident.NewJournal(log)
+	incidents := journal.NewJournal(log)
 	e := &Env{
 		Config:    cfg,
 		Log:       log,
@@ -70,7 +70,7 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 	}
 	e.DataDisk, e.LogDisk = newDisks(cfg, log)
 	if cfg != nil {
-		e.Limits = limit.New(cfg.ClientLimits, &met.Registry, e.Incidents)
+		e.Limits = clientlimit.New(cfg.ClientLimits, &met.Registry, e.Incidents)
 	}
 	return e
 }

@@ -8,12 +8,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/persist"
+	"zebu/internal/monitor/status"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
-	"zebu/status"
+	"zebu/storage/datadir"
+	"zebu/storage/replicastore"
 )
 
 // The member compares its etcd keys with the others (package keycheck). This file carries out
@@ -33,7 +33,7 @@ var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this 
 // comparison is what the member last said about its keys. Only the loop uses it.
 type comparison struct {
 	state   replica.KeyState
-	of      *persist.OpenKeys
+	of      *replicastore.OpenKeys
 	refuses bool // the member refuses its leader's snapshot
 }
 

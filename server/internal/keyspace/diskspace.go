@@ -8,12 +8,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/backend"
-	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
+	"zebu/storage/backend"
+	"zebu/storage/replicastore"
 )
 
 // When the disk with the etcd key space is nearly full, requests that add to the key space are
@@ -26,7 +26,7 @@ import (
 const spaceInterval = 250 * time.Millisecond
 
 // checkSpace checks after each batch whether the disk has space for more requests.
-func (c *committer) checkSpace(p *persist.OpenKeys) {
+func (c *committer) checkSpace(p *replicastore.OpenKeys) {
 	var noSpace *backend.SpaceError
 	if err := backendOf(p).CheckSpace(backend.SpareSpace); errors.As(err, &noSpace) {
 		before := c.spaceWanted.Swap(noSpace.Needed)

@@ -15,12 +15,12 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"zebu/backend"
 	"zebu/conf"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
+	"zebu/storage/backend"
 )
 
 func TestRequireSpace(t *testing.T) {

@@ -5,5 +5,5 @@
 // the loop calls [Service.QueueChanges]. A goroutine, the committer, then writes batches to Badger.
 // Changes can be read from memory before that, so neither the log nor the loop waits for Badger.
 //
-// Package persist describes the files.
+// Package replicastore describes the files.
 package keyspace

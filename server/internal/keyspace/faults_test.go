@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/backend"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/sizes"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
+	"zebu/storage/backend"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/sizes"
 )
 
 var testKey = []byte("k")

@@ -3,17 +3,17 @@ package keyspace
 import (
 	"fmt"
 
-	"zebu/backend"
-	"zebu/internal/data/persist"
+	"zebu/storage/backend"
+	"zebu/storage/replicastore"
 )
 
 // backendOf returns the storage of open keys. In a server, that is always Badger.
-func backendOf(p *persist.OpenKeys) *backend.Shared { return p.Storage.(*backend.Shared) }
+func backendOf(p *replicastore.OpenKeys) *backend.Shared { return p.Storage.(*backend.Shared) }
 
 // closeAtStop is like p.Close, but returns an error if Badger cannot write its last table. The next
 // start then recovers the key space as after a crash. Badger keeps trying until the process ends.
 // So a running server must use Close, or Badger could write into a new directory of the same name.
-func closeAtStop(p *persist.OpenKeys) error {
+func closeAtStop(p *replicastore.OpenKeys) error {
 	select {
 	case <-backendOf(p).FlushErrors(): //nolint:errcheck // Badger may have recovered since
 	default:

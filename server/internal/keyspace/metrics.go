@@ -1,9 +1,9 @@
 package keyspace
 
 import (
-	"zebu/internal/etcd/etcdmetrics"
 	"zebu/mvcc"
 	"zebu/replica"
+	"zebu/server/etcdmetrics"
 )
 
 // Measure returns the state of the keys and watches. The caller holds the state lock for reading,

@@ -8,9 +8,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/optional"
 	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
+	"zebu/server/internal/optional"
 )
 
 // A response that does not fit into [watchMemory] is queued without its large values. Its stream

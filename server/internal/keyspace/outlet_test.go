@@ -15,9 +15,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/optional"
 	"zebu/mvcc"
+	"zebu/server/internal/optional"
+	"zebu/test/harness/must"
 )
 
 const previousSize = 1 << 20

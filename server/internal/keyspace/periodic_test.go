@@ -14,12 +14,12 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
+	"zebu/storage/replicastore"
 )
 
 // startWithoutKeys starts the goroutines of a member that waits for its leader's keys. Without
@@ -27,11 +27,11 @@ import (
 func startWithoutKeys(t *testing.T) *Service {
 	t.Helper()
 	e := env.New(conf.Default(), nil, nil)
-	keys := persist.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
+	keys := replicastore.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
 	first, err := keys.Create(0, nil)
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(keys.Use(first), first.Close()))
-	s := New(e, state.New(replica.New(replica.Options{})), keys, &persist.Recovered{})
+	s := New(e, state.New(replica.New(replica.Options{})), keys, &replicastore.Recovered{})
 	s.Start()
 	t.Cleanup(func() {
 		e.Stop()
@@ -51,7 +51,7 @@ func TestKeptKeysAreReportedUntilTheyAreRemoved(t *testing.T) {
 			require.Len(t, s.env.Problems.List(), want, "the problems")
 		}
 		for _, name := range []string{"1", "2"} {
-			kept := &persist.OpenKeys{Dir: filepath.Join(s.Root(), name)}
+			kept := &replicastore.OpenKeys{Dir: filepath.Join(s.Root(), name)}
 			err := errors.Join(os.Mkdir(kept.Dir, 0o750), s.keys.SetDiffers(kept, true))
 			require.NoError(t, err)
 			env.Signal(s.findKept)

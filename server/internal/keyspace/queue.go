@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/server/internal/env"
+	"zebu/storage/replicastore"
 )
 
 // commitJob is a job for the committer: a batch to write, or a function to call after the earlier
 // batches have been written.
 type commitJob struct {
-	keys  *persist.OpenKeys
+	keys  *replicastore.OpenKeys
 	batch *mvcc.Batch
 	then  func()
 	// noSpace is called instead of the function then if the earlier batches must wait for free disk

@@ -15,12 +15,12 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
 	"zebu/mvcc"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
-	"zebu/server/internal/zktest"
 	"zebu/storage"
+	"zebu/storage/datadir"
+	"zebu/test/harness/zktest"
 )
 
 // startService starts the key space of a new server, without a loop.

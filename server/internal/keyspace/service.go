@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/server/internal/env"
 	"zebu/server/internal/state"
+	"zebu/storage/replicastore"
 )
 
 // Service manages the key space in use, and the goroutines that write it and serve its watches. It
@@ -20,11 +20,11 @@ import (
 type Service struct {
 	env   *env.Env
 	state *state.State
-	keys  *persist.Keys
+	keys  *replicastore.Keys
 
 	// The state lock guards these fields. The loop reads them without it.
-	current *persist.OpenKeys // nil while a member waits for the leader's
-	closing bool              // current is being closed and must not be used any more
+	current *replicastore.OpenKeys // nil while a member waits for the leader's
+	closing bool                   // current is being closed and must not be used any more
 	// earlierCounts are those of the key spaces that current has replaced.
 	earlierCounts mvcc.Counts
 
@@ -43,7 +43,7 @@ type Service struct {
 	streams map[mvcc.StreamID]*WatchStream
 	lastID  mvcc.StreamID
 	// received are the open key spaces of leaders' snapshots that are not in use yet.
-	received []*persist.OpenKeys
+	received []*replicastore.OpenKeys
 
 	tasks sync.WaitGroup // the committer, and goroutines that close old key spaces
 	// catchUp and compact contain a token while there is something to do.
@@ -64,7 +64,7 @@ var ErrStopped = grpcstatus.Error(codes.Unavailable, "etcdserver: server stopped
 var ErrTryElsewhere = grpcstatus.Error(codes.Unavailable, "there is no connection available")
 
 // New returns the service for the key space that a start has recovered from keys.
-func New(e *env.Env, st *state.State, keys *persist.Keys, r *persist.Recovered) *Service {
+func New(e *env.Env, st *state.State, keys *replicastore.Keys, r *replicastore.Recovered) *Service {
 	s := &Service{
 		env:      e,
 		state:    st,
@@ -113,7 +113,7 @@ func (s *Service) Start() {
 }
 
 // stopOnDamage makes the server stop when p turns out to be damaged. p may be nil.
-func (s *Service) stopOnDamage(p *persist.OpenKeys) {
+func (s *Service) stopOnDamage(p *replicastore.OpenKeys) {
 	if p == nil {
 		return
 	}

@@ -12,12 +12,12 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/persist"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/need"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
+	"zebu/storage/replicastore"
+	"zebu/test/harness/must"
+	"zebu/test/harness/need"
 )
 
 // A backup or a learner continues with the log after the moment of its copy, however far the
@@ -49,13 +49,13 @@ func TestCopiesHaveExactlyTheChangesSoFar(t *testing.T) {
 }
 
 // receive returns a key space as it comes with a leader's snapshot.
-func (s *Service) receive(t *testing.T) *persist.OpenKeys {
+func (s *Service) receive(t *testing.T) *replicastore.OpenKeys {
 	p := must.Get(s.keys.Create(100, nil))(t)
 	s.Receive(p)
 	return p
 }
 
-func (s *Service) replace(t *testing.T) (old *persist.OpenKeys) {
+func (s *Service) replace(t *testing.T) (old *replicastore.OpenKeys) {
 	p := s.receive(t)
 	s.state.Lock()
 	defer s.state.Unlock()
@@ -99,9 +99,9 @@ func TestKeySpacesThatMayBeNeededAreKept(t *testing.T) {
 func TestKeysStillDifferAfterARestart(t *testing.T) {
 	cfg := conf.Default()
 	cfg.Quorum.Standalone = false
-	keys := persist.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
+	keys := replicastore.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
 	for _, differs := range []bool{true, false} {
-		recovered := &persist.Recovered{}
+		recovered := &replicastore.Recovered{}
 		recovered.Disk.KeysDiffer = differs
 		assert.Equal(t, differs, New(env.New(cfg, nil, nil), nil, keys, recovered).Differs())
 	}
@@ -174,8 +174,8 @@ func TestCorruptionStopsTheServer(t *testing.T) {
 			}
 		}
 		requireFailure(mvcc.ErrDamaged)
-		require.ErrorIs(t, s.Sync(), persist.ErrSyncFailed)
-		requireFailure(persist.ErrSyncFailed)
+		require.ErrorIs(t, s.Sync(), replicastore.ErrSyncFailed)
+		requireFailure(replicastore.ErrSyncFailed)
 	}
 }
 

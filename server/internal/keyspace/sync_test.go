@@ -6,10 +6,10 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
-// After Sync, a purge may remove the logs. Package persist tests that the keys then survive a power
+// After Sync, a purge may remove the logs. Package replicastore tests that the keys then survive a power
 // cut up to the zxid that it has recorded.
 func TestSyncMakesAllChangesDurable(t *testing.T) {
 	withService(t, func(t *testing.T, s *Service) {

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/data/persist"
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/internal/env"
+	"zebu/storage/replicastore"
 )
 
 // Transfer is the key space as it is sent to a learner or to a backup. It contains a view, which
@@ -104,12 +104,12 @@ func (t *Transfer) Send(w io.Writer) error {
 		return errors.New("the etcd key space is closed")
 	}
 	defer v.Close()
-	return persist.SendKeys(w, v, t.tail)
+	return replicastore.SendKeys(w, v, t.tail)
 }
 
 // Receive registers a key space that came with a leader's snapshot. The caller must pass it to
 // Replace or to Discard.
-func (s *Service) Receive(p *persist.OpenKeys) {
+func (s *Service) Receive(p *replicastore.OpenKeys) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.received = append(s.received, p)
@@ -117,7 +117,7 @@ func (s *Service) Receive(p *persist.OpenKeys) {
 
 // Replace makes p, which was received with a leader's snapshot, the key space in use. The caller
 // holds the state lock.
-func (s *Service) Replace(p *persist.OpenKeys) {
+func (s *Service) Replace(p *replicastore.OpenKeys) {
 	s.forgetReceived(p)
 	old := s.current
 	s.current = p
@@ -132,7 +132,7 @@ func (s *Service) Replace(p *persist.OpenKeys) {
 }
 
 // Discard closes a key space and removes its directory, in a goroutine of its own.
-func (s *Service) Discard(p *persist.OpenKeys) {
+func (s *Service) Discard(p *replicastore.OpenKeys) {
 	s.forgetReceived(p)
 	s.tasks.Go(func() {
 		if err := s.keys.Discard(p); err != nil {
@@ -142,10 +142,10 @@ func (s *Service) Discard(p *persist.OpenKeys) {
 	})
 }
 
-func (s *Service) forgetReceived(p *persist.OpenKeys) {
+func (s *Service) forgetReceived(p *replicastore.OpenKeys) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.received = slices.DeleteFunc(s.received, func(o *persist.OpenKeys) bool { return o == p })
+	s.received = slices.DeleteFunc(s.received, func(o *replicastore.OpenKeys) bool { return o == p })
 }
 
 // closeReceived closes the received key spaces at a stop. It keeps their directories, because one

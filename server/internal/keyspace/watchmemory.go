@@ -9,10 +9,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/optional"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/internal/env"
+	"zebu/server/internal/optional"
 )
 
 // The marks of [watchMemory], in quarters of the memory for responses.

@@ -12,9 +12,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/internal/dev/must"
-	"zebu/internal/optional"
 	"zebu/mvcc"
+	"zebu/server/internal/optional"
+	"zebu/test/harness/must"
 )
 
 func (s *Service) put(t *testing.T, key []byte, size int) int64 {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"zebu/internal/optional"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/server/internal/optional"
 )
 
 // This file has a stream's part of [watchMemory].

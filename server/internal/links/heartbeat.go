@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"zebu/election"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/transport"
@@ -119,10 +119,10 @@ func (s *Set) reportObstacle(now proto.Millis) {
 		s.env.Incidents.SetNoQuorum(cause)
 	}
 	if changed && text != "" {
-		s.env.Incidents.Record(incident.Event{
-			Kind:  incident.Election,
+		s.env.Incidents.Record(journal.Event{
+			Kind:  journal.Election,
 			Text:  text,
-			Facts: map[string]string{incident.NoQuorumFact: cause},
+			Facts: map[string]string{journal.NoQuorumFact: cause},
 		})
 	}
 }
@@ -164,9 +164,9 @@ func describeObstacle(
 	var parts []string
 	for _, why := range []absence{down, silent, notVoting, ahead, weightless} {
 		if ids := servers[why]; len(ids) == 1 {
-			parts = append(parts, incident.NameServers(ids)+" is "+string(why))
+			parts = append(parts, journal.NameServers(ids)+" is "+string(why))
 		} else if len(ids) > 1 {
-			parts = append(parts, incident.NameServers(ids)+" are "+string(why))
+			parts = append(parts, journal.NameServers(ids)+" are "+string(why))
 		}
 	}
 	switch {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"zebu/election"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
@@ -103,10 +103,10 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:
 		silence = now - c.packetAt
 		text = fmt.Sprintf("server %d has been unresponsive on its quorum link for %s, %s",
-			id, incident.Span(silence), sendsHeartbeats)
+			id, journal.Span(silence), sendsHeartbeats)
 	default:
 		silence = now - last
-		text = fmt.Sprintf("server %d has been unresponsive for %s", id, incident.Span(silence))
+		text = fmt.Sprintf("server %d has been unresponsive for %s", id, journal.Span(silence))
 	}
 	if c.refuses {
 		text += " and refuses connections"
@@ -164,8 +164,8 @@ func (s *Set) recordLinkClosed(id proto.ServerID, reason error) {
 }
 
 func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
-	s.env.Incidents.Record(incident.Event{
-		Kind:    incident.Link,
+	s.env.Incidents.Record(journal.Event{
+		Kind:    journal.Link,
 		Text:    text,
 		Routine: s.member.HasSuccessor() || s.member.ChangesRole(),
 		Millis:  silence,
@@ -198,7 +198,7 @@ func (s *Set) recordRole(r *replica.Role) {
 	if !in.Routine {
 		t.failedRole = explainFailedRole(role + ": " + in.Text)
 	}
-	in.Kind, in.Text = incident.Election, role+": "+in.Text
+	in.Kind, in.Text = journal.Election, role+": "+in.Text
 	s.env.Incidents.Record(in)
 }
 
@@ -217,9 +217,9 @@ func (s *Set) describeRole() string {
 }
 
 // explainEnd returns the cause of the end of a role.
-func (s *Set) explainEnd(err error) incident.Event {
+func (s *Set) explainEnd(err error) journal.Event {
 	t := &s.timeline
-	in := incident.Event{Text: plainly(err), Facts: map[string]string{}}
+	in := journal.Event{Text: plainly(err), Facts: map[string]string{}}
 	if s.role != proto.Leading {
 		in.Facts["peer"] = serverKey(t.leader)
 	}
@@ -326,11 +326,11 @@ func (s *Set) RecordService() {
 		commit = fmt.Sprintf("waiting for the leader, server %d, and its quorum", leader)
 	}
 	s.env.Delays.SetCommitText(commit, t.outage.since)
-	s.env.Incidents.Record(incident.Event{
-		Kind: incident.Election,
+	s.env.Incidents.Record(journal.Event{
+		Kind: journal.Election,
 		Text: fmt.Sprintf("now serving: this server %s in epoch %d, after %s without service "+
-			"(election %s, synchronisation %s); cause: %s", role, epoch, incident.Span(took),
-			incident.Span(t.outage.roleAt-t.outage.since), incident.Span(now-t.outage.roleAt),
+			"(election %s, synchronisation %s); cause: %s", role, epoch, journal.Span(took),
+			journal.Span(t.outage.roleAt-t.outage.since), journal.Span(now-t.outage.roleAt),
 			t.outage.cause),
 		Routine: t.outage.routine,
 		Millis:  took,
@@ -346,7 +346,7 @@ const waitsForQuorum = "waits for its quorum"
 
 // recordWait records that this leader begins or ceases to wait for its quorum.
 func (s *Set) recordWait() {
-	t, in := &s.timeline, incident.Event{Kind: incident.Link}
+	t, in := &s.timeline, journal.Event{Kind: journal.Link}
 	switch waits := s.member.WaitsForQuorum(); {
 	case waits == (t.waitingSince != 0):
 		return
@@ -364,7 +364,7 @@ func (s *Set) recordWait() {
 			s.env.Incidents.EndOutage()
 		}
 		in.Millis, t.waitingSince = s.env.Now()-t.waitingSince, 0
-		in.Text = "the leader resumed service without an election after " + incident.Span(in.Millis)
+		in.Text = "the leader resumed service without an election after " + journal.Span(in.Millis)
 	}
 	if s.member.Serving() { // the end of a role has its own event
 		s.env.Incidents.Record(in)
@@ -394,8 +394,8 @@ func (s *Set) RecordMembers(c *quorum.Config) {
 	if len(changes) == 0 {
 		return
 	}
-	s.env.Incidents.Record(incident.Event{
-		Kind: incident.Members,
+	s.env.Incidents.Record(journal.Event{
+		Kind: journal.Members,
 		Text: fmt.Sprintf("membership changed: %s; the voters are now servers %v",
 			strings.Join(changes, "; "), c.Voters()),
 		Routine: true,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 	"zebu/replica"
 )
@@ -46,7 +46,7 @@ func (s *Set) describeUnheardVoters() string {
 	for _, id := range config.Voters().IDs() {
 		if s.member.Silent(id) && !refused.Has(id) {
 			servers = append(servers, fmt.Sprintf("server %s (%v)",
-				incident.ServerName(id), addrs(config.Member(id))[0]))
+				journal.ServerName(id), addrs(config.Member(id))[0]))
 		}
 	}
 	if servers == nil {

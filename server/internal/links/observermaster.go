@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 	"zebu/transport"
 )
 

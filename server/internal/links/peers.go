@@ -5,8 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"zebu/internal/etcd/etcdmetrics"
 	"zebu/proto"
+	"zebu/server/etcdmetrics"
 	"zebu/transport"
 )
 

@@ -3,8 +3,8 @@ package links
 import (
 	"sync/atomic"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 	"zebu/transport"
 )
 

@@ -3,8 +3,8 @@ package links
 import (
 	"slices"
 
-	"zebu/internal/etcd/peerport"
 	"zebu/transport"
+	"zebu/transport/peerport"
 )
 
 // UpdateSecurity follows changes of the member's configuration and of the links.

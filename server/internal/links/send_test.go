@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
+	"zebu/test/harness/must"
 	"zebu/zab"
 )
 

@@ -5,11 +5,11 @@ import (
 	"io"
 	"slices"
 
-	"zebu/internal/data/persist"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/keyspace"
+	"zebu/storage/replicastore"
 	"zebu/transport"
 	"zebu/zab"
 )
@@ -24,7 +24,7 @@ type snapshot struct {
 // WriteTo writes the snapshot in the format of a quorum link.
 func (s snapshot) WriteTo(w io.Writer) (int64, error) {
 	c := countingWriter{w: bufio.NewWriterSize(w, 256<<10)}
-	if err := persist.SendTree(&c, s.image); err != nil {
+	if err := replicastore.SendTree(&c, s.image); err != nil {
 		return c.n, err
 	}
 	if s.keys != nil {
@@ -85,7 +85,7 @@ type receivedSnapshot struct {
 	link   *transport.Link
 	zxid   proto.Zxid
 	loader *replica.Loader
-	keys   *persist.OpenKeys // nil if no key space came with it
+	keys   *replicastore.OpenKeys // nil if no key space came with it
 	err    error
 }
 
@@ -159,14 +159,14 @@ func (s *Set) stage(snap *receivedSnapshot) {
 
 // TakeStaged returns the key space that came with the leader's snapshot, or nil. The caller
 // installs it.
-func (s *Set) TakeStaged() *persist.OpenKeys {
+func (s *Set) TakeStaged() *replicastore.OpenKeys {
 	staged := s.staged
 	s.staged = nil
 	return staged
 }
 
 // discard removes a received key space. It may be nil.
-func (s *Set) discard(received *persist.OpenKeys) {
+func (s *Set) discard(received *replicastore.OpenKeys) {
 	if received != nil {
 		s.keys.Discard(received)
 	}

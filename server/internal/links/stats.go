@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"zebu/internal/etcd/etcdmetrics"
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/server/etcdmetrics"
 	"zebu/storage"
 	"zebu/transport"
 	"zebu/zab"

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/sys/metrics"
+	"zebu/internal/monitor/metrics"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 	"zebu/zab"
 )
 

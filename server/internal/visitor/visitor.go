@@ -14,14 +14,14 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	"golang.org/x/crypto/bcrypt"
 
-	"zebu/auth"
 	"zebu/conf"
-	"zebu/internal/access/guard"
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/security/certs"
+	"zebu/internal/security/etcdauth"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/server/httpaccess"
 	"zebu/server/internal/clients"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
@@ -38,8 +38,8 @@ type Inspector struct {
 	Security     *clients.Security
 	Keys         *keyspace.Service // nil without the etcd API
 	Certificates *certs.Links
-	EtcdPorts    []guard.Port
-	Members      roster.Source
+	EtcdPorts    []httpaccess.Port
+	Members      memberinfo.Source
 
 	// matched is a digest of the last etcd password that was right, and of its hash. Some visitors
 	// ask every second, and bcrypt is slow.
@@ -48,34 +48,34 @@ type Inspector struct {
 
 // NewGuard returns a guard that gets its facts from in. If in.EtcdPorts is nil, the configuration
 // determines them.
-func NewGuard(in Inspector) *guard.Guard {
+func NewGuard(in Inspector) *httpaccess.Guard {
 	in.matched = new(atomic.Pointer[[sha256.Size]byte])
 	c := &in.Config.Etcd
 	if in.EtcdPorts == nil && c.Addr.IsSet() && c.Addr.Host != "" {
 		if addr, err := net.ResolveTCPAddr("tcp", c.Addr.String()); err == nil {
-			port := guard.EtcdPort(in.Config, guard.AddrOf(addr), c.CertFile != "")
-			in.EtcdPorts = []guard.Port{port}
+			port := httpaccess.EtcdPort(in.Config, httpaccess.AddrOf(addr), c.CertFile != "")
+			in.EtcdPorts = []httpaccess.Port{port}
 		}
 	}
-	return &guard.Guard{
+	return &httpaccess.Guard{
 		Inspect: in.inspect,
 		Policy:  in.Config.Admin.Anonymous,
-		Names:   guard.Names(in.Config),
+		Names:   httpaccess.Names(in.Config),
 		Audit:   in.Security.Audit.Logger(),
 	}
 }
 
 func (in *Inspector) inspect(
-	ctx context.Context, need guard.Need, v *guard.Visit, f *guard.Facts,
+	ctx context.Context, need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts,
 ) error {
 	f.SuperOnly = in.Config.Admin.SuperOnly
 	f.HasEtcd, f.EtcdPorts = in.Keys != nil, in.EtcdPorts
 	in.inspectClientPorts(ctx, v, f)
 	in.inspectIdentity(need, v, f)
 	f.HasViewers = len(in.Config.Admin.Viewers) > 0
-	f.IsViewer = need == guard.Clients && (in.isViewer(v) || in.isMember(v))
-	concernsEtcd := f.OnlyEtcd || need > guard.Orders
-	if in.Keys == nil || need == guard.Reports || !concernsEtcd {
+	f.IsViewer = need == httpaccess.Clients && (in.isViewer(v) || in.isMember(v))
+	concernsEtcd := f.OnlyEtcd || need > httpaccess.Orders
+	if in.Keys == nil || need == httpaccess.Reports || !concernsEtcd {
 		return nil
 	}
 	if worksWhileHanging(need) && in.hangs() {
@@ -86,7 +86,7 @@ func (in *Inspector) inspect(
 }
 
 // isViewer reports whether zebu.admin.viewers has the visitor's password or certificate.
-func (in *Inspector) isViewer(v *guard.Visit) bool {
+func (in *Inspector) isViewer(v *httpaccess.Visit) bool {
 	var ids []proto.ID
 	if v.Scheme == "digest" {
 		ids, _ = in.Security.Authenticate(v.Scheme, []byte(v.Data), v.Remote)
@@ -106,22 +106,22 @@ func (in *Inspector) isViewer(v *guard.Visit) bool {
 
 // isMember reports whether the visitor has the certificate of a member, as its console has. That
 // counts only if the quorum port, which has the same trust store, would give it all data.
-func (in *Inspector) isMember(v *guard.Visit) bool {
+func (in *Inspector) isMember(v *httpaccess.Visit) bool {
 	hasCertificate := v.TLS != nil && len(v.TLS.PeerCertificates) > 0
 	if !hasCertificate || !in.Config.SSLQuorum || in.Config.Quorum.SASLServerRequired {
 		return false
 	}
-	return slices.ContainsFunc(in.Members.Roster().Members, func(m roster.Member) bool {
-		return !roster.IsWildcard(m.Host) &&
+	return slices.ContainsFunc(in.Members.Roster().Members, func(m memberinfo.Member) bool {
+		return !memberinfo.IsWildcard(m.Host) &&
 			certs.CheckNames(v.TLS.PeerCertificates[0], []string{m.Host}) == nil
 	})
 }
 
 // inspectClientPorts describes the ports that are open now. A reconfiguration can move them.
-func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *guard.Facts) {
+func (in *Inspector) inspectClientPorts(ctx context.Context, v *httpaccess.Visit, f *httpaccess.Facts) {
 	add := func(addr net.Addr, secure bool) {
 		if addr != nil {
-			port := guard.ClientPort(in.Config, guard.AddrOf(addr), secure)
+			port := httpaccess.ClientPort(in.Config, httpaccess.AddrOf(addr), secure)
 			f.ClientPorts = append(f.ClientPorts, port)
 		}
 	}
@@ -139,13 +139,13 @@ func (in *Inspector) inspectClientPorts(ctx context.Context, v *guard.Visit, f *
 // isOnlyEtcd reports whether no member serves ZooKeeper's clients. own are this server's ports.
 // The ports of a member that has been down since this server started are unknown. Then the tree
 // must show no sign of such clients.
-func (in *Inspector) isOnlyEtcd(own []guard.Port, hasNoZnodes func() bool) bool {
+func (in *Inspector) isOnlyEtcd(own []httpaccess.Port, hasNoZnodes func() bool) bool {
 	if !in.Config.Etcd.Member || len(own) > 0 {
 		return false
 	}
 	members := in.Members.Roster().Members
-	hasClientPort := func(m roster.Member) bool { return m.Client != "" || m.SecureClient != "" }
-	isUnknown := func(m roster.Member) bool { return !m.Announced }
+	hasClientPort := func(m memberinfo.Member) bool { return m.Client != "" || m.SecureClient != "" }
+	isUnknown := func(m memberinfo.Member) bool { return !m.Announced }
 	return !slices.ContainsFunc(members, hasClientPort) &&
 		(!slices.ContainsFunc(members, isUnknown) || hasNoZnodes())
 }
@@ -164,13 +164,13 @@ func (in *Inspector) hasNoZnodes() bool {
 var super = proto.ID{Scheme: "super"}
 
 // inspectIdentity compares the visitor's credentials with the ACLs.
-func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.Facts) {
+func (in *Inspector) inspectIdentity(need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts) {
 	if f.AtSocket {
-		f.AuthLevel, v.IDs = guard.Super, []proto.ID{super}
+		f.AuthLevel, v.IDs = httpaccess.Super, []proto.ID{super}
 		return
 	}
 	if v.Scheme == "" {
-		f.AuthLevel = guard.NoCredentials
+		f.AuthLevel = httpaccess.NoCredentials
 		return
 	}
 	subject, hasSubject := v.Subject()
@@ -179,7 +179,7 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 		ids, valid = in.Security.CertificateIDs(subject), true
 	}
 	if !valid || v.Malformed {
-		f.AuthLevel = guard.BadCredentials
+		f.AuthLevel = httpaccess.BadCredentials
 		return
 	}
 	// On a client port, the visitor would also have the identity of the address.
@@ -191,15 +191,15 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 	r := in.lock(need)
 	if r == nil {
 		// Profiles show why a server hangs. Its ACLs cannot be read then, but super needs none.
-		f.AuthLevel = guard.NoPermission
+		f.AuthLevel = httpaccess.NoPermission
 		if slices.Contains(ids, super) {
-			f.AuthLevel, v.IDs = guard.Super, ids
+			f.AuthLevel, v.IDs = httpaccess.Super, ids
 		}
 		return
 	}
 	defer in.State.RUnlock()
 	f.AuthLevel = authLevel(r.Tree(), v.Scheme, ids)
-	isNamed := f.AuthLevel == guard.Super || (f.AuthLevel > guard.Anonymous && !f.SuperOnly)
+	isNamed := f.AuthLevel == httpaccess.Super || (f.AuthLevel > httpaccess.Anonymous && !f.SuperOnly)
 	if v.Scheme == "x509" && !isNamed {
 		ids = nil // the subject counts only if a client port accepts it
 	}
@@ -211,13 +211,13 @@ func (in *Inspector) inspectIdentity(need guard.Need, v *guard.Visit, f *guard.F
 	}
 }
 
-func worksWhileHanging(need guard.Need) bool {
-	return need <= guard.Diagnostics || need == guard.Clients
+func worksWhileHanging(need httpaccess.Need) bool {
+	return need <= httpaccess.Diagnostics || need == httpaccess.Clients
 }
 
 // lock takes the state lock for reading. For what must also work on a server that hangs, it may
 // give up and return nil.
-func (in *Inspector) lock(need guard.Need) *replica.Replica {
+func (in *Inspector) lock(need httpaccess.Need) *replica.Replica {
 	if !worksWhileHanging(need) {
 		return in.State.RLock()
 	}
@@ -234,13 +234,13 @@ func (in *Inspector) hangs() bool {
 }
 
 // authLevel returns what the ACL of / says about identities.
-func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel {
+func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) httpaccess.AuthLevel {
 	if slices.Contains(ids, super) {
-		return guard.Super
+		return httpaccess.Super
 	}
 	acl := tree.ACL(tree.Lookup("/"))
 	if !tree.PermitsAll(acl, proto.PermAll, ids) {
-		return guard.NoPermission
+		return httpaccess.NoPermission
 	}
 	// The caller is anonymous if it has full access only thanks to world:anyone.
 	named := true
@@ -249,34 +249,34 @@ func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) guard.AuthLevel 
 	}
 	switch {
 	case !named && tree.PermitsAll(acl, proto.PermAll, nil):
-		return guard.Anonymous
+		return httpaccess.Anonymous
 	case scheme == "ip":
-		return guard.NamedAddress
+		return httpaccess.NamedAddress
 	}
-	return guard.NamedSecret
+	return httpaccess.NamedSecret
 }
 
 // inspectEtcd checks the visitor's certificate and user for the etcd API.
-func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts) (err error) {
+func (in *Inspector) inspectEtcd(need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts) (err error) {
 	f.EtcdCertificate = v.TLS != nil && in.etcdAccepts(v)
 	name := v.EtcdUser
 	byCertificate := name == "" && f.EtcdCertificate && in.Config.Etcd.ClientCertAuth
 	if byCertificate {
 		name = v.TLS.PeerCertificates[0].Subject.CommonName
 	}
-	var users auth.State
+	var users etcdauth.State
 	var user *authpb.User
 	hasKeys := in.Keys.Read(func(store *mvcc.Store) {
-		if record, ok := store.Auth(auth.StateKey); ok {
-			users, err = auth.DecodeState(record)
+		if record, ok := store.Auth(etcdauth.StateKey); ok {
+			users, err = etcdauth.DecodeState(record)
 		}
-		if record, ok := store.Auth(auth.UserKey(name)); ok && err == nil {
-			user, _, err = auth.Parse(auth.UserKey(name), record)
+		if record, ok := store.Auth(etcdauth.UserKey(name)); ok && err == nil {
+			user, _, err = etcdauth.Parse(etcdauth.UserKey(name), record)
 		}
 	})
 	f.EtcdUsers = users.Enabled || !hasKeys || err != nil // what is not known counts as enabled
 	switch {
-	case need != guard.Backup:
+	case need != httpaccess.Backup:
 	case in.Keys.Differs():
 		return keyspace.ErrNoBackup
 	case !hasKeys:
@@ -287,7 +287,7 @@ func (in *Inspector) inspectEtcd(need guard.Need, v *guard.Visit, f *guard.Facts
 	return err
 }
 
-func (in *Inspector) etcdAccepts(v *guard.Visit) bool {
+func (in *Inspector) etcdAccepts(v *httpaccess.Visit) bool {
 	c, chain := &in.Config.Etcd, v.TLS.PeerCertificates
 	verifies := func(source *certs.Source) bool {
 		return source.Link() == "etcd API" && source.VerifyClient(chain) == nil
@@ -296,7 +296,7 @@ func (in *Inspector) etcdAccepts(v *guard.Visit) bool {
 		slices.ContainsFunc(in.Certificates.All(), verifies) && c.TLSPolicy.Accepts(chain)
 }
 
-func (in *Inspector) passwordMatches(v *guard.Visit, u *authpb.User) bool {
+func (in *Inspector) passwordMatches(v *httpaccess.Visit, u *authpb.User) bool {
 	if u.Options != nil && u.Options.NoPassword {
 		return false
 	}

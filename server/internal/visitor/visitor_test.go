@@ -12,25 +12,25 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"zebu/conf"
-	"zebu/internal/access/guard"
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/must"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
+	"zebu/server/httpaccess"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/must"
 )
 
 // oneMember is a roster of that member.
-type oneMember roster.Member
+type oneMember memberinfo.Member
 
-func (m oneMember) Roster() *roster.Roster {
-	return &roster.Roster{Members: []roster.Member{roster.Member(m)}}
+func (m oneMember) Roster() *memberinfo.Roster {
+	return &memberinfo.Roster{Members: []memberinfo.Member{memberinfo.Member(m)}}
 }
 
 func (oneMember) RosterIsPublic() bool { return true }
 
-func visitWith(cert *ca.Pair) *guard.Visit {
-	return &guard.Visit{TLS: &tls.ConnectionState{PeerCertificates: cert.Chain()}}
+func visitWith(cert *ca.Pair) *httpaccess.Visit {
+	return &httpaccess.Visit{TLS: &tls.ConnectionState{PeerCertificates: cert.Chain()}}
 }
 
 // etcd's root is an administrator only if no client can have protected a znode.
@@ -40,10 +40,10 @@ func TestOnlyEtcdMeansThatNoMemberHasAClientPort(t *testing.T) {
 	assert.False(t, in.isOnlyEtcd(nil, empty), "with a zoo.cfg")
 	in.Config.Etcd.Member = true
 	assert.True(t, in.isOnlyEtcd(nil, used))
-	assert.False(t, in.isOnlyEtcd([]guard.Port{{}}, empty))
+	assert.False(t, in.isOnlyEtcd([]httpaccess.Port{{}}, empty))
 	for _, other := range []oneMember{
-		{Ports: roster.Ports{Client: "zk2:2181"}},
-		{Ports: roster.Ports{SecureClient: "zk2:2281"}},
+		{Ports: memberinfo.Ports{Client: "zk2:2181"}},
+		{Ports: memberinfo.Ports{SecureClient: "zk2:2281"}},
 	} {
 		in.Members = other
 		assert.False(t, in.isOnlyEtcd(nil, empty), "%+v", other)
@@ -59,8 +59,8 @@ func TestCertificateOfAMemberCountsOnlyIfTheQuorumPortAcceptsIt(t *testing.T) {
 	assert.False(t, in.isMember(member), "without sslQuorum")
 	in.Config.SSLQuorum = true
 	assert.True(t, in.isMember(member))
-	assert.False(t, in.isMember(&guard.Visit{}))
-	assert.False(t, in.isMember(&guard.Visit{TLS: &tls.ConnectionState{}}))
+	assert.False(t, in.isMember(&httpaccess.Visit{}))
+	assert.False(t, in.isMember(&httpaccess.Visit{TLS: &tls.ConnectionState{}}))
 	for _, host := range []string{"zk3", "0.0.0.0"} {
 		other := Inspector{Config: in.Config, Members: oneMember{Host: host}}
 		assert.False(t, other.isMember(member), host)
@@ -71,7 +71,7 @@ func TestCertificateOfAMemberCountsOnlyIfTheQuorumPortAcceptsIt(t *testing.T) {
 
 func TestCertificateCountsForKeysOnlyIfTheEtcdPortAcceptsIt(t *testing.T) {
 	in := Inspector{Config: &conf.Config{}, Certificates: new(certs.Links)}
-	visits := map[string]*guard.Visit{}
+	visits := map[string]*httpaccess.Visit{}
 	for _, link := range []string{"etcd API", "AdminServer"} {
 		authority := certstest.Authority(t, link)
 		store := certs.Store{Location: certstest.Dir(t, certstest.Server(t, authority, "zk1"), authority)}
@@ -86,8 +86,8 @@ func TestCertificateCountsForKeysOnlyIfTheEtcdPortAcceptsIt(t *testing.T) {
 	c.ClientCertAuth, c.TrustedCAFile = false, "ca.crt"
 	assert.True(t, in.etcdAccepts(client))
 	for link, v := range visits {
-		var f guard.Facts
-		assert.NoError(t, in.inspectEtcd(guard.AllKeys, v, &f))
+		var f httpaccess.Facts
+		assert.NoError(t, in.inspectEtcd(httpaccess.AllKeys, v, &f))
 		assert.Equal(t, link == "etcd API", f.EtcdCertificate, link)
 	}
 	c.TLSPolicy.AllowedCNs = []string{"other"}
@@ -97,11 +97,11 @@ func TestCertificateCountsForKeysOnlyIfTheEtcdPortAcceptsIt(t *testing.T) {
 func TestPasswordOfAnEtcdUser(t *testing.T) {
 	in := Inspector{matched: new(atomic.Pointer[[sha256.Size]byte])}
 	user := &authpb.User{Password: must.Get(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost))(t)}
-	right := &guard.Visit{EtcdPassword: "pw"}
+	right := &httpaccess.Visit{EtcdPassword: "pw"}
 	assert.True(t, in.passwordMatches(right, user))
 	remembered := in.matched.Load()
-	assert.False(t, in.passwordMatches(&guard.Visit{EtcdPassword: "guess"}, user))
-	assert.False(t, in.passwordMatches(&guard.Visit{}, &authpb.User{}))
+	assert.False(t, in.passwordMatches(&httpaccess.Visit{EtcdPassword: "guess"}, user))
+	assert.False(t, in.passwordMatches(&httpaccess.Visit{}, &authpb.User{}))
 
 	user.Options = &authpb.UserAddOptions{}
 	assert.True(t, in.passwordMatches(right, user))

@@ -6,8 +6,8 @@ import (
 	"context"
 	"fmt"
 
-	"zebu/internal/data/backup"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/storage/backup"
 )
 
 // Save runs a backup job.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"sync"
 
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 // Output prints the results, warnings and progress of a command. Only a terminal gets the progress.

@@ -10,24 +10,25 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/client/roster"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/newensemble"
-	"zebu/internal/data/survivor"
-	"zebu/internal/etcd/etcdmember"
-	"zebu/internal/preflight"
-	"zebu/internal/recovery"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
+	"zebu/quorum/recovery"
 	"zebu/replica"
+	"zebu/server/configcheck"
+	"zebu/server/etcdmember"
+	"zebu/storage/backup"
+	"zebu/storage/filenames"
+	"zebu/storage/newensemble"
+	"zebu/storage/repair"
 )
 
 // Recover begins a new history on a stopped server.
-func Recover(ctx context.Context, cfg *conf.Config, o survivor.Options, out *Output) error {
-	r, err := survivor.Recover(ctx, cfg, o)
+func Recover(ctx context.Context, cfg *conf.Config, o repair.Options, out *Output) error {
+	r, err := repair.Recover(ctx, cfg, o)
 	if err == nil {
 		printRecovery(out, cfg, r, o)
 		out.printJSON(describeRecovery(cfg, r, o.DryRun))
@@ -36,7 +37,7 @@ func Recover(ctx context.Context, cfg *conf.Config, o survivor.Options, out *Out
 }
 
 // describeRecovery returns a recovery as JSON.
-func describeRecovery(cfg *conf.Config, r *survivor.Report, dryRun bool) ui.Object {
+func describeRecovery(cfg *conf.Config, r *repair.Report, dryRun bool) ui.Object {
 	result := ui.Object{"server": cfg.Quorum.ServerID, "dryRun": dryRun, "unchanged": r.Unchanged}
 	if r.Unchanged {
 		return result
@@ -64,7 +65,7 @@ func describeRecovery(cfg *conf.Config, r *survivor.Report, dryRun bool) ui.Obje
 
 // LoadEtcdDir reads the configuration in the --data-dir of 'zebu etcd'.
 func LoadEtcdDir(dataDir string) (*conf.Config, error) {
-	dir := etcdmember.Dir(dataDir)
+	dir := filenames.MemberDir(dataDir)
 	members := filepath.Join(dir, "members.cfg")
 	if _, err := secondcopy.Read(members); err != nil {
 		return nil,
@@ -73,21 +74,21 @@ func LoadEtcdDir(dataDir string) (*conf.Config, error) {
 	}
 	cfg, err := conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: dir, MembersFile: members})
 	if err != nil {
-		return nil, preflight.Invalid(err)
+		return nil, configcheck.Invalid(err)
 	}
 	return cfg, nil
 }
 
 // AskEtcdMembers asks the other members of 'zebu etcd' for their reports. A recovery that does not
 // need their quorum could split the cluster, so it also counts those that only accept a connection.
-func AskEtcdMembers(needsQuorum bool) survivor.Asker {
+func AskEtcdMembers(needsQuorum bool) repair.Asker {
 	return func(ctx context.Context, cfg *conf.Config) (reports []recovery.Report, _ error) {
 		clusters, err := etcdmember.AskOthers(ctx, filepath.Dir(cfg.DataDir))
 		if !needsQuorum {
-			reports, err = survivor.AskByConnecting(ctx, cfg)
+			reports, err = repair.AskByConnecting(ctx, cfg)
 		}
 		for id, c := range clusters {
-			seen := roster.Seen{ID: id, Serves: c.Serves(), Remains: c.Remains}
+			seen := memberinfo.Seen{ID: id, Serves: c.Serves(), Remains: c.Remains}
 			reports = slices.DeleteFunc(reports, func(r recovery.Report) bool { return r.ID == id })
 			reports = append(reports, seen.Report())
 		}
@@ -95,7 +96,7 @@ func AskEtcdMembers(needsQuorum bool) survivor.Asker {
 	}
 }
 
-func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, o survivor.Options) {
+func printRecovery(out *Output, cfg *conf.Config, r *repair.Report, o repair.Options) {
 	id, hasPeers := cfg.Quorum.ServerID, cfg.Distributed() && !cfg.IsAlone()
 	switch {
 	case r.Unchanged && !o.AcceptLoss:
@@ -135,7 +136,7 @@ func printRecovery(out *Output, cfg *conf.Config, r *survivor.Report, o survivor
 }
 
 // printState prints what the server has, and what is damaged.
-func printState(out *Output, r *survivor.Report) {
+func printState(out *Output, r *repair.Report) {
 	lastWrite := ""
 	if r.LastWrite != 0 {
 		lastWrite = ", written " + backup.FormatTime(time.UnixMilli(int64(r.LastWrite)))
@@ -156,7 +157,7 @@ func printState(out *Output, r *survivor.Report) {
 }
 
 // printLoss prints what the recovery costs.
-func printLoss(out *Output, r *survivor.Report, hasPeers bool) {
+func printLoss(out *Output, r *repair.Report, hasPeers bool) {
 	switch {
 	case r.Damage != "":
 		out.printf("\nWrites after zxid %v are lost, even if they were acknowledged.\n", r.Zxid)

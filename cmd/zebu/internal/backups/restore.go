@@ -9,13 +9,13 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/survivor"
-	"zebu/internal/etcd/etcddir"
-	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/storage/backup"
+	"zebu/storage/datadir"
+	"zebu/storage/etcddir"
+	"zebu/storage/filenames"
+	"zebu/storage/repair"
 )
 
 // Restore creates the data directory of a new server from a backup.
@@ -100,7 +100,7 @@ func (r *Restore) Run(ctx context.Context, source *Source, out *Output) (err err
 // first start there takes the members from its flags. The file that keeps etcd out may stay.
 func NewEtcdDir(dataDir string) (*conf.Config, error) {
 	const inUse = "%s has the data of a member: stop it, and move %s away"
-	dir, member := etcdmember.Dir(dataDir), filepath.Join(dataDir, "member")
+	dir, member := filenames.MemberDir(dataDir), filepath.Join(dataDir, "member")
 	for _, used := range []string{
 		filepath.Join(dir, datadir.EtcdClusterFile),
 		datadir.VersionDir(dir),
@@ -125,7 +125,7 @@ func (r *Restore) checkDataDir() (err error) {
 	switch inUse := datadir.CheckUnused(r.Config); {
 	case inUse == nil:
 	case r.Replace:
-		r.oldFiles, err = survivor.Replace(r.Config, survivor.ReplaceOptions{DryRun: true})
+		r.oldFiles, err = repair.Replace(r.Config, repair.ReplaceOptions{DryRun: true})
 	case !r.DryRun:
 		err = fmt.Errorf("%w: %s", inUse, advice)
 	case r.Config.File != "":
@@ -199,7 +199,7 @@ func (r *Restore) writeFiles(ctx context.Context, restored *backup.Restored) (er
 	if len(r.oldFiles) == 0 {
 		return datadir.WriteRestored(ctx, r.Config, restored)
 	}
-	r.oldFiles, err = survivor.Replace(r.Config, survivor.ReplaceOptions{
+	r.oldFiles, err = repair.Replace(r.Config, repair.ReplaceOptions{
 		Write: func(dir string) error { return datadir.WriteRestoredTo(ctx, r.Config, restored, dir) },
 	})
 	return err

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"zebu/internal/data/backup"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
+	"zebu/storage/backup"
 )
 
 func listBackups(out *Output, dir *backup.Dir) {

@@ -6,21 +6,21 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/data/backup"
-	"zebu/internal/data/backup/remote"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/backup"
+	"zebu/storage/backup/s3"
 )
 
 // Source is a directory or a store with backups.
 type Source struct {
 	Path  string
-	Store *remote.Store // nil for a directory
+	Store *s3.Store // nil for a directory
 	// TimeText is the argument of --time, which can be the time in the name of a backup.
 	TimeText string
-	Through  *proto.Zxid // see [remote.Series]
+	Through  *proto.Zxid // see [s3.Series]
 
-	series *remote.Series
+	series *s3.Series
 	tmp    string
 	strict bool
 }

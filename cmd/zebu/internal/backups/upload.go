@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/net/netutil"
 
-	"zebu/internal/data/backup"
-	"zebu/internal/data/backup/remote"
 	"zebu/internal/sys/httpserver"
+	"zebu/storage/backup"
+	"zebu/storage/backup/s3"
 )
 
 // lastUploadTimeout is how long a job with --follow waits for the store when it ends.
@@ -23,7 +23,7 @@ const lastUploadTimeout = 30 * time.Second
 
 // Upload runs a backup job, and copies its backups to a store.
 type Upload struct {
-	Store       *remote.Store
+	Store       *s3.Store
 	Interval    time.Duration
 	MetricsAddr string // "" for none
 }
@@ -39,7 +39,7 @@ func (u *Upload) Plan(ctx context.Context, job *backup.Job, out *Output) error {
 
 // Run also uploads if the job fails: the directory may have the last state of a lost ensemble.
 func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
-	uploader := &remote.Uploader{
+	uploader := &s3.Uploader{
 		Store: u.Store,
 		Path:  job.Path,
 		Keep:  job.Keep,
@@ -80,7 +80,7 @@ func (u *Upload) Run(ctx context.Context, job *backup.Job, out *Output) error {
 	return flushAfter(ctx, err, uploader)
 }
 
-func flushAfter(ctx context.Context, jobErr error, uploader *remote.Uploader) error {
+func flushAfter(ctx context.Context, jobErr error, uploader *s3.Uploader) error {
 	if errors.Is(jobErr, backup.ErrLocked) {
 		return jobErr
 	}

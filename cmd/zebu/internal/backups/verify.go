@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/data/backup"
-	"zebu/internal/data/datadir"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/backup"
+	"zebu/storage/datadir"
 )
 
 // verify restores a state into a temporary directory, and reads that as a starting server does.

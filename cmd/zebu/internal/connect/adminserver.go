@@ -13,13 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/access/guard"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
-	"zebu/internal/data/backup"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/storage/backup"
 )
 
 // maxDescription is the largest answer in which an AdminServer describes its ensemble, in bytes.
@@ -55,7 +54,7 @@ func (t *Target) addCredentials(req *http.Request) error {
 	req.Header.Set("Authorization", authorization)
 	if t.EtcdUser != "" {
 		user := base64.StdEncoding.EncodeToString([]byte(t.EtcdUser))
-		req.Header.Set(backup.EtcdUserHeader, user)
+		req.Header.Set(proto.EtcdUserHeader, user)
 	}
 	return err
 }
@@ -65,7 +64,7 @@ func (t *Target) roundTrip(req *http.Request) (*http.Response, error) {
 	if req.URL.Scheme == socketScheme {
 		return t.sockets.RoundTrip(req)
 	}
-	req.Header.Set(guard.CommandHeader, "1")
+	req.Header.Set(proto.CommandHeader, "1")
 	transport := &http.Transport{DialTLSContext: t.dialHTTPS, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // ends a dial that has outlived the request
 	return transport.RoundTrip(req)
@@ -202,7 +201,7 @@ func (t *Target) Summary(ctx context.Context, m *Member) (fourletter.Summary, er
 }
 
 // Remains returns what such a member says about its data while it has no leader, or nil.
-func (t *Target) Remains(ctx context.Context, m *Member) *roster.RecoveryReport {
+func (t *Target) Remains(ctx context.Context, m *Member) *memberinfo.RecoveryReport {
 	r, err := t.rosterByHTTP(ctx, m)
 	if err != nil {
 		return nil
@@ -210,9 +209,9 @@ func (t *Target) Remains(ctx context.Context, m *Member) *roster.RecoveryReport 
 	return r.Remains
 }
 
-func (t *Target) rosterByHTTP(ctx context.Context, m *Member) (r roster.Roster, err error) {
+func (t *Target) rosterByHTTP(ctx context.Context, m *Member) (r memberinfo.Roster, err error) {
 	if m.AdminURL() != "" {
-		err = t.getJSON(ctx, m.AdminURL()+roster.Path, &r)
+		err = t.getJSON(ctx, m.AdminURL()+memberinfo.Path, &r)
 	} else {
 		err = t.callJSON(ctx, http.MethodGet, m.Etcd+etcdRosterPath, true, &r)
 	}

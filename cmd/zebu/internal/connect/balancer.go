@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 )
 
 // A named address that is not a member's own can be a tunnel or another name of that member. The
@@ -45,7 +45,7 @@ func (s *search) removeBalancers(ctx context.Context) (balancers []*contact) {
 		}
 		balancers = append(balancers, c)
 		// Only the others know the host of a server whose own line has 0.0.0.0.
-		if line := others[i].roster.Member(c.ID); line != nil && roster.IsWildcard(c.line.Host) {
+		if line := others[i].roster.Member(c.ID); line != nil && memberinfo.IsWildcard(c.line.Host) {
 			c.self().Host = line.Host
 		}
 	}
@@ -61,7 +61,7 @@ func (s *search) isOwnAddress(ctx context.Context, c *contact) bool {
 	switch {
 	case i < 0 && c.line.Announced:
 		return false
-	case i >= 0 && !roster.IsWildcard(hostOf(ports[i])):
+	case i >= 0 && !memberinfo.IsWildcard(hostOf(ports[i])):
 		return s.isSameHost(ctx, c.host, hostOf(ports[i]))
 	}
 	return s.isSameHost(ctx, c.host, c.line.Host)

@@ -15,17 +15,17 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
+	"zebu/test/harness/tooltest"
 )
 
 // proxyOf answers in turn as each of the first n members.
-func proxyOf(t *testing.T, r *roster.Roster, n int64) string {
+func proxyOf(t *testing.T, r *memberinfo.Roster, n int64) string {
 	var requests atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		self := proto.ServerID((requests.Add(1)-1)%n + 1)
-		_ = json.NewEncoder(w).Encode(roster.Roster{Self: self, Members: r.Members})
+		_ = json.NewEncoder(w).Encode(memberinfo.Roster{Self: self, Members: r.Members})
 	}))
 	t.Cleanup(s.Close)
 	return s.URL
@@ -43,9 +43,9 @@ func expectAdmins(t *testing.T, server string, want ...string) {
 }
 
 func TestBalancerIsReplacedButTunnelIsKept(t *testing.T) {
-	var r roster.Roster
+	var r memberinfo.Roster
 	first, second := adminServer(t, 1, &r, new(atomic.Int64)), adminServer(t, 2, &r, new(atomic.Int64))
-	r.Members = []roster.Member{member(1, 1, first), member(2, 2, second)}
+	r.Members = []memberinfo.Member{member(1, 1, first), member(2, 2, second)}
 	expectAdmins(t, proxyOf(t, &r, 2), "http://"+first, "http://"+second)
 	tunnel := proxyOf(t, &r, 1)
 	expectAdmins(t, tunnel, tunnel, "http://"+second)
@@ -53,7 +53,7 @@ func TestBalancerIsReplacedButTunnelIsKept(t *testing.T) {
 
 func TestBalancerIsKeptIfNoMemberAnswers(t *testing.T) {
 	down := tooltest.UnusedAddr(t)
-	r := roster.Roster{Members: []roster.Member{member(1, 1, down), member(2, 2, down)}}
+	r := memberinfo.Roster{Members: []memberinfo.Member{member(1, 1, down), member(2, 2, down)}}
 	balancer := proxyOf(t, &r, 2)
 	expectAdmins(t, balancer, balancer, "")
 }
@@ -67,9 +67,9 @@ func TestPortsOfSilentMemberAreAskedTogether(t *testing.T) {
 		client.Close()
 	}))
 	defer admin.Close()
-	var r roster.Roster
+	var r memberinfo.Roster
 	first := adminServer(t, 1, &r, new(atomic.Int64))
-	r.Members = []roster.Member{member(1, 1, first), member(2, 2, admin.Listener.Addr().String())}
+	r.Members = []memberinfo.Member{member(1, 1, first), member(2, 2, admin.Listener.Addr().String())}
 	r.Members[1].Client = client.Addr().String()
 	target := newTarget(t, Options{Servers: []string{"http://" + first}})
 	target.Timeout = 20 * time.Second

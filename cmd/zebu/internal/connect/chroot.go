@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"zebu/internal/client"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
 )
 
 // CutChroot splits a value of --server into its servers and its chroot. A URL has no chroot.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/tooltest"
+	"zebu/test/harness/tooltest"
 )
 
 // connectionsServer returns the URL of an AdminServer. It lists the session 1 for requests with

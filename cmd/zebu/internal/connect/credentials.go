@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 // Secret returns its argument, or the content of the file if the argument is @file. Credentials in

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
 )
 
@@ -24,8 +24,8 @@ const (
 // contact is a server during a search.
 type contact struct {
 	Member
-	probe               // its answer at the address that was tried first
-	line  roster.Member // what the ensemble says about it; only valid if hasLine
+	probe                   // its answer at the address that was tried first
+	line  memberinfo.Member // what the ensemble says about it; only valid if hasLine
 	// hasLine is false for a named server whose ensemble is unknown or another one.
 	hasLine bool
 	host    string // its machine
@@ -44,7 +44,7 @@ type search struct {
 	admins   bool // look for AdminServers too
 	contacts []*contact
 	entry    *contact // the named server whose ensemble is searched
-	members  *roster.Roster
+	members  *memberinfo.Roster
 	answers  sync.Map // see probeOnce
 }
 
@@ -225,7 +225,7 @@ func (s *search) adminScheme(n name) string {
 func (s *search) chooseEnsemble(ctx context.Context) {
 	if first := s.contacts[0]; s.Local && s.local != nil && first.roster == nil {
 		if q := &s.local.Quorum; q.Config.Member(q.ServerID) != nil {
-			first.roster = roster.FromConfig(q.ServerID, &q.Config)
+			first.roster = memberinfo.FromConfig(q.ServerID, &q.Config)
 		}
 	}
 	var group sync.WaitGroup
@@ -256,12 +256,12 @@ func (s *search) addMembers(ctx context.Context) {
 		return
 	}
 	lines := slices.Clone(s.members.Members)
-	slices.SortFunc(lines, func(a, b roster.Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(lines, func(a, b memberinfo.Member) int { return cmp.Compare(a.ID, b.ID) })
 	named := s.contacts
 	for _, line := range lines[:min(len(lines), maxMembers)] {
 		c := &contact{line: line, hasLine: true, host: line.Host}
 		c.ID, c.Observer, c.Commands = line.ID, line.Observer, defaultCommands
-		if roster.IsWildcard(c.host) || (roster.IsLoopback(c.host) && !s.entry.nearby) {
+		if memberinfo.IsWildcard(c.host) || (memberinfo.IsLoopback(c.host) && !s.entry.nearby) {
 			c.host = s.entry.host // the line means the machine of the server that has sent it
 		}
 		isSame := func(n *contact) bool { return s.isSame(ctx, n, c) }
@@ -287,8 +287,8 @@ func (s *search) isSame(ctx context.Context, named, c *contact) bool {
 }
 
 // sharesHost reports whether another member runs on the same machine.
-func (s *search) sharesHost(m *roster.Member) bool {
-	return s.members != nil && slices.ContainsFunc(s.members.Members, func(o roster.Member) bool {
+func (s *search) sharesHost(m *memberinfo.Member) bool {
+	return s.members != nil && slices.ContainsFunc(s.members.Members, func(o memberinfo.Member) bool {
 		return o.ID != m.ID && o.Host == m.Host
 	})
 }
@@ -345,12 +345,12 @@ func (s *search) isSameHost(ctx context.Context, a, b string) bool {
 
 // isNearby reports whether host is this machine.
 func (s *search) isNearby(ctx context.Context, host string) bool {
-	if roster.IsLoopback(host) {
+	if memberinfo.IsLoopback(host) {
 		return true
 	}
 	own, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(s.lookup(ctx, host), func(addr string) bool {
-		return roster.IsLoopback(addr) || slices.ContainsFunc(own, func(a net.Addr) bool {
+		return memberinfo.IsLoopback(addr) || slices.ContainsFunc(own, func(a net.Addr) bool {
 			return strings.HasPrefix(a.String(), addr+"/")
 		})
 	})

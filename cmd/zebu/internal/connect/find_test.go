@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
+	"zebu/test/harness/tooltest"
 )
 
 func newTarget(t *testing.T, o Options) *Target {
@@ -30,29 +30,29 @@ func newTarget(t *testing.T, o Options) *Target {
 }
 
 // adminServer serves the roster that r has at the time, and counts requests with credentials.
-func adminServer(t *testing.T, self proto.ServerID, r *roster.Roster, secrets *atomic.Int64) string {
+func adminServer(t *testing.T, self proto.ServerID, r *memberinfo.Roster, secrets *atomic.Int64) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.Header.Get("Authorization") != "" {
 			secrets.Add(1)
 		}
-		_ = json.NewEncoder(w).Encode(roster.Roster{Self: self, Members: r.Members})
+		_ = json.NewEncoder(w).Encode(memberinfo.Roster{Self: self, Members: r.Members})
 	}))
 	t.Cleanup(s.Close)
 	return strings.TrimPrefix(s.URL, "http://")
 }
 
-func member(id proto.ServerID, quorumPort int, admin string) roster.Member {
-	return roster.Member{ID: id, Host: "127.0.0.1", Quorum: quorumPort, Announced: true, Ports: roster.Ports{Admin: admin}}
+func member(id proto.ServerID, quorumPort int, admin string) memberinfo.Member {
+	return memberinfo.Member{ID: id, Host: "127.0.0.1", Quorum: quorumPort, Announced: true, Ports: memberinfo.Ports{Admin: admin}}
 }
 
 // TestCredentialsGoOnlyToMembers has a member at whose address another ensemble's server answers.
 func TestCredentialsGoOnlyToMembers(t *testing.T) {
-	var ours, theirs roster.Roster
+	var ours, theirs memberinfo.Roster
 	var secrets, leaked atomic.Int64
 	first, second := adminServer(t, 1, &ours, &secrets), adminServer(t, 2, &ours, &secrets)
 	stranger := adminServer(t, 3, &theirs, &leaked)
-	theirs.Members = []roster.Member{member(3, 99, stranger)}
-	ours.Members = []roster.Member{member(1, 1, first), member(2, 2, second), member(3, 3, stranger)}
+	theirs.Members = []memberinfo.Member{member(3, 99, stranger)}
+	ours.Members = []memberinfo.Member{member(1, 1, first), member(2, 2, second), member(3, 3, stranger)}
 
 	target := newTarget(t, Options{Servers: []string{"http://" + first}, Auth: []string{"digest:a:b"}})
 	members := target.Find(t.Context())
@@ -73,12 +73,12 @@ func TestCredentialsGoOnlyToMembers(t *testing.T) {
 }
 
 func TestFollowClientSkipsAnUnresponsiveMember(t *testing.T) {
-	var r roster.Roster
+	var r memberinfo.Roster
 	first, second := adminServer(t, 1, &r, new(atomic.Int64)), adminServer(t, 2, &r, new(atomic.Int64))
 	frozen := httptest.NewUnstartedServer(nil)
 	defer frozen.Close()
 	third := frozen.Listener.Addr().String()
-	r.Members = []roster.Member{member(1, 1, first), member(2, 2, second), member(3, 3, third)}
+	r.Members = []memberinfo.Member{member(1, 1, first), member(2, 2, second), member(3, 3, third)}
 	target, start := newTarget(t, Options{Servers: []string{"http://" + first}}), time.Now()
 	_, err := target.FollowClient(t.Context())
 	require.NoError(t, err)
@@ -87,9 +87,9 @@ func TestFollowClientSkipsAnUnresponsiveMember(t *testing.T) {
 
 func TestCertificateCountsOnlyIfAsked(t *testing.T) {
 	for asks, want := range map[bool]string{true: "x509", false: "ip"} {
-		var r roster.Roster
+		var r memberinfo.Roster
 		addr := adminServer(t, 1, &r, new(atomic.Int64))
-		r.Members = []roster.Member{member(1, 1, addr)}
+		r.Members = []memberinfo.Member{member(1, 1, addr)}
 		r.Members[0].AdminCerts = asks
 		target := newTarget(t, Options{Servers: []string{"http://" + addr}})
 		target.TLS.Cert = "me.pem"

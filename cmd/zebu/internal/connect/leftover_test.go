@@ -3,7 +3,7 @@ package connect
 import (
 	"testing"
 
-	"zebu/internal/dev/zoocfg"
+	"zebu/test/harness/zoocfg"
 )
 
 func TestLeftoverFileIsReported(t *testing.T) {

@@ -1,7 +1,7 @@
 // Package connect decides at which addresses, and with which certificates and credentials, the
 // commands reach servers. On a server's machine, its zoo.cfg provides the defaults.
 //
-// Each member announces its ports at the end of its heartbeats (package roster), and gives all that
+// Each member announces its ports at the end of its heartbeats (package memberinfo), and gives all that
 // it has heard to the word addr and the route /addresses. [Target.Find] asks the named servers for
 // the others, and checks each address without credentials before it gets any. Members on this
 // machine also have a local socket (package localsocket), which needs and gets none.
@@ -20,9 +20,9 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/client/samehost"
-	"zebu/internal/preflight"
+	"zebu/conf/samehost"
 	"zebu/internal/security/certs"
+	"zebu/server/configcheck"
 )
 
 // localAdminClient is like [conf.Config.LocalClient] for AdminServers.
@@ -218,5 +218,5 @@ func localServer(o conf.Options) (*conf.Config, error) {
 	if o.File == "" {
 		return nil, nil
 	}
-	return preflight.Inspect(o)
+	return configcheck.Inspect(o)
 }

@@ -2,7 +2,7 @@ package connect
 
 import (
 	"zebu/conf"
-	"zebu/internal/preflight"
+	"zebu/server/configcheck"
 )
 
 // LocalConfig returns the configuration that o names, or else that of this machine's server, or
@@ -10,7 +10,7 @@ import (
 func LocalConfig(o conf.Options) (*conf.Config, error) {
 	c, err := localServer(o)
 	if c == nil && err == nil {
-		return preflight.Inspect(o)
+		return configcheck.Inspect(o)
 	}
 	return c, err
 }

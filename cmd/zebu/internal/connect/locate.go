@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/sock"
 )
 
@@ -58,7 +58,7 @@ func (s *search) locate(ctx context.Context, c *contact, usual usualPorts) {
 	s.locateAtHost(ctx, c, usual)
 	// A proxy may forward only the port that the user has named.
 	host := c.line.Host
-	isUsable := !roster.IsWildcard(host) && (c.nearby || !roster.IsLoopback(host))
+	isUsable := !memberinfo.IsWildcard(host) && (c.nearby || !memberinfo.IsLoopback(host))
 	if c.isAlias && isUsable && c.NoClient+c.NoAdmin != "" {
 		c.host, c.nearby = host, s.isNearby(ctx, host)
 		s.locateAtHost(ctx, c, usual)
@@ -106,7 +106,7 @@ func (s *search) locateEtcd(ctx context.Context, c *contact) {
 }
 
 // locate returns the address to dial for a port of the member, or "".
-func (c *contact) locate(bound string) string { return roster.Locate(bound, c.host, c.nearby) }
+func (c *contact) locate(bound string) string { return memberinfo.Locate(bound, c.host, c.nearby) }
 
 // isOtherServer reports whether a server that is not c has answered. Any member may answer for a
 // balancer.
@@ -146,7 +146,7 @@ func (s *search) locateClientPort(ctx context.Context, c *contact, usual usualPo
 	case c.isOtherServer(&p):
 		c.NoClient = "a different server responds at " + addr
 		if id := p.self().ID; id != c.ID {
-			c.NoClient += ", with the id " + incident.ServerName(id)
+			c.NoClient += ", with the id " + journal.ServerName(id)
 		}
 	case p.err == nil:
 		c.Client, c.NoClient, c.probe = addr, "", p

@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 )
 
 func TestDeadMemberIsNotBlamedOnItsSettings(t *testing.T) {
 	var s search
-	c := &contact{line: roster.Member{Announced: true}}
+	c := &contact{line: memberinfo.Member{Announced: true}}
 	assert.Contains(t, s.whyNoAdminServer(c), "admin.enableServer", "its client port answers")
 	c.Failure = "connection refused"
 	assert.Equal(t, "it is down: connection refused", s.whyNoAdminServer(c))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
 	"zebu/internal/client"
 	"zebu/internal/security/kerberos"
 )

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/internal/security/certs"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
@@ -52,7 +52,7 @@ type Member struct {
 // Name returns the member's name for messages.
 func (m *Member) Name() string {
 	if m.ID != proto.NoServer {
-		return "server " + incident.ServerName(m.ID)
+		return "server " + journal.ServerName(m.ID)
 	}
 	return cmp.Or(m.Client, m.Admin, m.Etcd, m.Unconfirmed, "the server")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/client"
-	"zebu/internal/security/certs/certstest"
+	"zebu/test/harness/certstest"
 )
 
 const secureProperty = "zookeeper.client.secure=true"

@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/test/harness/must"
+	"zebu/test/harness/tooltest"
 )
 
 // Server 2's machine has the myid of server 3. Nothing may be sent there, or to a closed port on
 // this machine, but the operator must learn the id.
 func TestMemberWithAnotherID(t *testing.T) {
-	theirs := must.Get(json.Marshal(roster.Roster{Self: 3, Members: []roster.Member{member(3, 3, "")}}))(t)
+	theirs := must.Get(json.Marshal(memberinfo.Roster{Self: 3, Members: []memberinfo.Member{member(3, 3, "")}}))(t)
 	etcd := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/version" {
 			fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
@@ -29,12 +29,12 @@ func TestMemberWithAnotherID(t *testing.T) {
 		w.Write(theirs)
 	}))
 	defer etcd.Close()
-	var ours roster.Roster
+	var ours memberinfo.Roster
 	first := adminServer(t, 1, &ours, new(atomic.Int64))
 	clone, stopped := member(2, 2, ""), member(3, 3, "")
-	clone.Client = tooltest.FakeServer(t, tooltest.Words{"srvr": tooltest.ApacheNotServing, roster.Word: string(theirs)})
+	clone.Client = tooltest.FakeServer(t, tooltest.Words{"srvr": tooltest.ApacheNotServing, memberinfo.Word: string(theirs)})
 	clone.Etcd, stopped.Etcd = strings.TrimPrefix(etcd.URL, "http://"), tooltest.UnusedAddr(t)
-	ours.Members = []roster.Member{member(1, 1, first), clone, stopped}
+	ours.Members = []memberinfo.Member{member(1, 1, first), clone, stopped}
 
 	members := newTarget(t, Options{Servers: []string{"http://" + first}}).Find(t.Context())
 	require.Len(t, members, 3)

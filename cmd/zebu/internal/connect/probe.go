@@ -12,25 +12,25 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
 )
 
 const defaultCommands = "/commands"
 
 // probe is what a server has said about itself at one address.
 type probe struct {
-	err    error          // nil if a ZooKeeper or zebu server has answered
-	roster *roster.Roster // nil if it does not name its ensemble
+	err    error              // nil if a ZooKeeper or zebu server has answered
+	roster *memberinfo.Roster // nil if it does not name its ensemble
 	apache bool
 	mode   status.Mode // "" if it has not answered srvr
 }
 
 // self returns the server's own entry in its roster, or nil.
-func (p *probe) self() *roster.Member {
+func (p *probe) self() *memberinfo.Member {
 	if p.roster == nil {
 		return nil
 	}
@@ -39,13 +39,15 @@ func (p *probe) self() *roster.Member {
 
 // contradicts reports whether the server has said that it is not the member m. Hosts are not
 // compared, because the line of a server often has another one in its own file.
-func (p *probe) contradicts(m *roster.Member) bool {
+func (p *probe) contradicts(m *memberinfo.Member) bool {
 	self := p.self()
 	return self != nil && (self.ID != m.ID || self.Quorum != m.Quorum)
 }
 
 // standaloneRoster is the roster of a standalone server that does not announce its ports.
-func standaloneRoster() *roster.Roster { return &roster.Roster{Members: []roster.Member{{}}} }
+func standaloneRoster() *memberinfo.Roster {
+	return &memberinfo.Roster{Members: []memberinfo.Member{{}}}
+}
 
 // ask sends a four-letter word.
 func (t *Target) ask(ctx context.Context, addr, word string) (string, error) {
@@ -68,8 +70,8 @@ func (t *Target) probeClientPort(ctx context.Context, addr string) (p probe) {
 	// ZooKeeper logs a warning for a word that it does not know.
 	p.apache = err == nil && !strings.Contains(summary.Version, "-zebu")
 	if !p.apache {
-		var r roster.Roster
-		text, err := t.ask(ctx, addr, roster.Word)
+		var r memberinfo.Roster
+		text, err := t.ask(ctx, addr, memberinfo.Word)
 		if err == nil && json.Unmarshal([]byte(text), &r) == nil && r.Member(r.Self) != nil {
 			p.roster = &r
 			return p
@@ -81,7 +83,7 @@ func (t *Target) probeClientPort(ctx context.Context, addr string) (p probe) {
 		id, ok := fourletter.ParseConfig(text).Int("serverId")
 		_, lines, _ := strings.Cut(text, "membership: \n")
 		if c, err := quorum.ParseConfig(lines); ok && err == nil {
-			p.roster = roster.FromConfig(proto.ServerID(id), c)
+			p.roster = memberinfo.FromConfig(proto.ServerID(id), c)
 		}
 	}
 	return p
@@ -91,7 +93,7 @@ func (t *Target) probeClientPort(ctx context.Context, addr string) (p probe) {
 // returns nil if that fails. The session's id says which member the server is.
 func (t *Target) readRoster(
 	ctx context.Context, addr string, auths []Auth, login client.Login,
-) *roster.Roster {
+) *memberinfo.Roster {
 	session, err := t.openSession(ctx, addr, auths, login)
 	if err != nil {
 		return nil
@@ -107,17 +109,17 @@ func (t *Target) readRoster(
 	if err != nil {
 		return nil
 	}
-	id, isKnown := incident.SessionServer(session.SessionID(), c.Voters().Union(c.Observers()))
+	id, isKnown := journal.SessionServer(session.SessionID(), c.Voters().Union(c.Observers()))
 	if !isKnown || c.Member(id) == nil {
 		return nil
 	}
-	return roster.FromConfig(id, c)
+	return memberinfo.FromConfig(id, c)
 }
 
 // probeAdminServer asks an AdminServer for its ensemble, without credentials.
 func (t *Target) probeAdminServer(ctx context.Context, url string) probe {
-	var r roster.Roster
-	err := t.getJSON(ctx, url+roster.Path, &r)
+	var r memberinfo.Roster
+	err := t.getJSON(ctx, url+memberinfo.Path, &r)
 	if err == nil && r.Member(r.Self) != nil {
 		return probe{roster: &r}
 	}
@@ -149,9 +151,9 @@ func (t *Target) probeCommands(ctx context.Context, url string) probe {
 	if t.getJSON(ctx, url+"/voting_view", &view) != nil {
 		return probe{}
 	}
-	r := &roster.Roster{Self: state.ID}
+	r := &memberinfo.Roster{Self: state.ID}
 	for id, voter := range view.Voters {
-		m := roster.Member{ID: id, Ports: roster.Ports{Client: voter.Client}}
+		m := memberinfo.Member{ID: id, Ports: memberinfo.Ports{Client: voter.Client}}
 		if len(voter.Addrs) > 0 {
 			m.Host, m.Quorum = splitPeer(voter.Addrs[0])
 		}
@@ -164,7 +166,7 @@ func (t *Target) probeCommands(ctx context.Context, url string) probe {
 }
 
 // etcdRosterPath is the route for the roster on a port of the etcd API.
-const etcdRosterPath = "/zebu" + roster.Path
+const etcdRosterPath = "/zebu" + memberinfo.Path
 
 // probeEtcd asks a port of the etcd API for its ensemble. named says that the user has named it, so
 // that it may get the credentials.
@@ -175,7 +177,7 @@ func (t *Target) probeEtcd(ctx context.Context, url string, named bool) probe {
 	if err := t.getJSON(ctx, url+"/version", &version); err != nil || version.Server == "" {
 		return probe{err: cmp.Or(err, errOtherAnswer)}
 	}
-	var r roster.Roster
+	var r memberinfo.Roster
 	if t.callJSON(ctx, http.MethodGet, url+etcdRosterPath, named, &r) == nil &&
 		r.Member(r.Self) != nil {
 		return probe{roster: &r}
@@ -200,10 +202,10 @@ type etcdMembers struct {
 	} `json:"members"`
 }
 
-func (l *etcdMembers) roster() *roster.Roster {
-	r := &roster.Roster{Self: proto.ServerID(l.Header.Self)}
+func (l *etcdMembers) roster() *memberinfo.Roster {
+	r := &memberinfo.Roster{Self: proto.ServerID(l.Header.Self)}
 	for _, e := range l.Members {
-		m := roster.Member{ID: proto.ServerID(e.ID), Observer: e.IsLearner}
+		m := memberinfo.Member{ID: proto.ServerID(e.ID), Observer: e.IsLearner}
 		for _, url := range e.PeerURLs[:min(1, len(e.PeerURLs))] {
 			_, addr, _ := strings.Cut(url, "://")
 			m.Host, m.Quorum = splitPeer(addr)

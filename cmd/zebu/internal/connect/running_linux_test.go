@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/zoocfg"
+	"zebu/test/harness/zoocfg"
 )
 
 // fakeProc returns a directory like /proc, with a process of the user uid for each command.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"syscall"
 
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/localsocket"
 	"zebu/internal/sys/sock"
 )
@@ -63,15 +63,15 @@ func (s *search) findListener(ctx context.Context, addr string) (_ sock.Bound, f
 // that it is the server's. Then that user must be a trusted one.
 func (s *search) trySocket(
 	ctx context.Context, c *contact, addr string, hasAnswered bool,
-) *roster.Roster {
+) *memberinfo.Roster {
 	port, found := s.findListener(ctx, addr)
 	if !found || (!hasAnswered && !isTrusted(port.UID) && !isEtcdUser(port.UID)) {
 		return nil
 	}
 	s.sockets.ports.Store(addr, port)
 	url := socketScheme + "://" + addr
-	p := probe{roster: new(roster.Roster)}
-	err := s.getJSON(ctx, url+roster.Path, p.roster)
+	p := probe{roster: new(memberinfo.Roster)}
+	err := s.getJSON(ctx, url+memberinfo.Path, p.roster)
 	known := c.self()
 	if c.hasLine {
 		known = &c.line
@@ -144,7 +144,7 @@ func (s *search) chooseSockets(ctx context.Context) {
 	group.Wait()
 }
 
-func (s *search) locateSocket(ctx context.Context, c *contact) *roster.Roster {
+func (s *search) locateSocket(ctx context.Context, c *contact) *memberinfo.Roster {
 	secure := c.locate(cmp.Or(c.line.SecureClient, c.line.SecureEtcd))
 	if addr := cmp.Or(c.Client, withoutScheme(c.Etcd)); addr != "" {
 		return s.trySocket(ctx, c, addr, true)
@@ -156,11 +156,11 @@ func (s *search) locateSocket(ctx context.Context, c *contact) *roster.Roster {
 }
 
 // hasAdminServer reports whether the local server that has sent a roster listens at a local URL.
-func (s *search) hasAdminServer(ctx context.Context, r *roster.Roster, url string) bool {
+func (s *search) hasAdminServer(ctx context.Context, r *memberinfo.Roster, url string) bool {
 	self, named := r.Member(r.Self), withoutScheme(url)
 	return slices.ContainsFunc([]string{self.Admin, self.SecureAdmin}, func(own string) bool {
 		return portOf(own) == portOf(named) &&
-			(roster.IsWildcard(hostOf(own)) || s.isSameHost(ctx, hostOf(own), hostOf(named)))
+			(memberinfo.IsWildcard(hostOf(own)) || s.isSameHost(ctx, hostOf(own), hostOf(named)))
 	})
 }
 

@@ -11,20 +11,20 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/localsocket"
+	"zebu/test/harness/tooltest"
 )
 
 // serveSocket gives a port the socket of a standalone server, and fails if credentials arrive.
-func serveSocket(t *testing.T, addr string, ports roster.Ports) {
+func serveSocket(t *testing.T, addr string, ports memberinfo.Ports) {
 	t.Helper()
 	l, err := localsocket.Listen(localsocket.Name(netip.MustParseAddrPort(addr)))
 	require.NoError(t, err)
 	answer := func(w http.ResponseWriter, r *http.Request) {
 		assert.Empty(t, r.Header.Get("Authorization")+r.Header.Get("Zebu-Etcd-User"))
-		self := roster.Member{Announced: true, Ports: ports}
-		_ = json.NewEncoder(w).Encode(roster.Roster{Members: []roster.Member{self}})
+		self := memberinfo.Member{Announced: true, Ports: ports}
+		_ = json.NewEncoder(w).Encode(memberinfo.Roster{Members: []memberinfo.Member{self}})
 	}
 	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(answer)}}
 	s.Start()
@@ -33,19 +33,19 @@ func serveSocket(t *testing.T, addr string, ports roster.Ports) {
 
 func TestSocketGetsNoCredentials(t *testing.T) {
 	addr := tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr("3.9.5-zebu", "standalone", "0x1")))
-	serveSocket(t, addr, roster.Ports{Client: addr})
+	serveSocket(t, addr, memberinfo.Ports{Client: addr})
 	o := Options{Servers: []string{addr}, Auth: []string{"digest:a:b"}, EtcdUser: "root:secret"}
 	target := newTarget(t, o)
 	url := target.Find(t.Context())[0].AdminURL()
 	require.Equal(t, "local://"+addr, url)
-	resp, err := target.Get(t.Context(), url+roster.Path)
+	resp, err := target.Get(t.Context(), url+memberinfo.Path)
 	require.NoError(t, err)
 	resp.Body.Close()
 }
 
 func TestSocketWithoutItsPortIsIgnored(t *testing.T) {
 	addr := tooltest.UnusedAddr(t)
-	serveSocket(t, addr, roster.Ports{Client: addr})
+	serveSocket(t, addr, memberinfo.Ports{Client: addr})
 	assert.Empty(t, newTarget(t, Options{Servers: []string{addr}}).Find(t.Context())[0].Socket)
 }
 
@@ -53,7 +53,7 @@ func TestSocketOfEtcdNeedsNoCertificate(t *testing.T) {
 	port := httptest.NewTLSServer(http.NotFoundHandler())
 	defer port.Close()
 	addr := port.Listener.Addr().String()
-	serveSocket(t, addr, roster.Ports{SecureEtcd: addr})
+	serveSocket(t, addr, memberinfo.Ports{SecureEtcd: addr})
 	for _, name := range []string{port.URL, addr} {
 		named := newTarget(t, Options{Servers: []string{name}})
 		assert.Equal(t, "local://"+addr, named.Find(t.Context())[0].Socket, name)
@@ -72,10 +72,10 @@ func TestSocketOfEtcdNeedsNoCertificate(t *testing.T) {
 // the same client port as the local one.
 func TestNamedAdminServerIsAskedAtItsSocket(t *testing.T) {
 	addr := tooltest.FakeServer(t, tooltest.Limited(tooltest.Srvr("3.9.5-zebu", "standalone", "0x1")))
-	r, secrets := new(roster.Roster), new(atomic.Int64)
+	r, secrets := new(memberinfo.Roster), new(atomic.Int64)
 	own, tunnel := adminServer(t, 0, r, secrets), adminServer(t, 0, r, secrets)
-	ports := roster.Ports{Client: addr, Admin: withoutScheme(own)}
-	r.Members = []roster.Member{{Announced: true, Ports: ports}}
+	ports := memberinfo.Ports{Client: addr, Admin: withoutScheme(own)}
+	r.Members = []memberinfo.Member{{Announced: true, Ports: ports}}
 	serveSocket(t, addr, ports)
 	socket := func(url string, auth ...string) string {
 		o := Options{Servers: []string{"http://" + withoutScheme(url)}, Auth: auth}

@@ -14,7 +14,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client"
-	"zebu/internal/preflight"
+	"zebu/server/configcheck"
 )
 
 // Servers are the client ports that a command talks to.
@@ -77,7 +77,7 @@ func (t *Target) setDial() {
 	if t.hasServerCerts() {
 		clientTLS = client.TLSFromServer(t.local.LocalClient())
 	}
-	if !t.wantsTLS && t.local != nil && preflight.AdminUsesHTTPS(t.local) {
+	if !t.wantsTLS && t.local != nil && configcheck.AdminUsesHTTPS(t.local) {
 		adminTLS = client.TLSFromServer(localAdminClient(t.local))
 	}
 	dialTLS := clientTLS.LazyDialer()

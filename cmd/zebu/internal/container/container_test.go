@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
+	"zebu/conf/jaas"
 	"zebu/storage"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/etcd/etcdflags"
+	"zebu/conf/etcdflags"
 )
 
 var (

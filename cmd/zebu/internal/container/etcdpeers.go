@@ -14,12 +14,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"zebu/internal/etcd/etcdflags"
-	"zebu/internal/etcd/peerport"
+	"zebu/conf/etcdflags"
 	"zebu/internal/security/etcdtls"
 	"zebu/internal/sys/sock"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/transport/peerport"
 )
 
 // surveyTimeout is how long a pod waits for the answers of the others.

@@ -13,13 +13,13 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/conf"
-	"zebu/internal/data/datadir"
-	"zebu/internal/etcd/etcdflags"
-	"zebu/internal/etcd/etcdmember"
-	"zebu/internal/files"
+	"zebu/conf/etcdflags"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/sleep"
+	"zebu/server/etcdmember"
+	"zebu/storage/datadir"
+	"zebu/storage/filenames"
 )
 
 // startedFile exists if the pod has started its server before. The chart mounts a directory there
@@ -95,7 +95,7 @@ func (p *etcdPod) recordStart() error {
 
 // admit makes one attempt, and returns why the server cannot start yet.
 func (p *etcdPod) admit(ctx context.Context) error {
-	dir := etcdmember.Dir(p.flags.DataDir)
+	dir := filenames.MemberDir(p.flags.DataDir)
 	state := filepath.Join(dir, datadir.EtcdClusterFile)
 	if exists(state) || secondcopy.Exists(state) {
 		return p.admitAgain(ctx)
@@ -105,7 +105,7 @@ func (p *etcdPod) admit(ctx context.Context) error {
 	switch {
 	case found.hasEtcd:
 		return errBesideEtcd
-	case exists(files.Dir(dir)):
+	case exists(filenames.Dir(dir)):
 		return nil // a snapshot has been imported
 	case exists(filepath.Join(p.flags.DataDir, "member", "snap")):
 		p.warnf("the volume has etcd's data. If the server refuses it, see " + moveSteps)
@@ -174,7 +174,7 @@ func (p *etcdPod) admitAgain(ctx context.Context) error {
 
 // knowsOfRemoval reports whether the member's own list of members lacks it.
 func (p *etcdPod) knowsOfRemoval() bool {
-	dir := etcdmember.Dir(p.flags.DataDir)
+	dir := filenames.MemberDir(p.flags.DataDir)
 	options := conf.EtcdMemberOptions{DataDir: dir, MembersFile: filepath.Join(dir, "members.cfg")}
 	cfg, err := conf.LoadEtcdMember(options)
 	return err == nil && cfg.Quorum.Config.Member(cfg.Quorum.ServerID) == nil

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/data/inuse"
-	"zebu/internal/files"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
+	"zebu/storage/filenames"
+	"zebu/storage/inuse"
 )
 
 // user is the owner of a server's process and files.
@@ -99,7 +99,7 @@ func (c *container) prepareCommand(args []string) error {
 			"from them too", file)
 	}
 	// A member's logs may be on a volume that this container lacks, and the others would follow it.
-	if logs := files.Dir(cfg.DataLogDir); acceptsLoss && !cfg.Distributed() && !exists(logs) {
+	if logs := filenames.Dir(cfg.DataLogDir); acceptsLoss && !cfg.Distributed() && !exists(logs) {
 		c.warnf("%s is missing, so only the snapshots are recovered", logs)
 		return os.MkdirAll(logs, 0o755)
 	}

@@ -14,11 +14,11 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/files"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
+	"zebu/storage/filenames"
 )
 
 const (
@@ -37,7 +37,7 @@ func (c *container) awaitFirstPod(ctx context.Context, cfg *conf.Config) {
 		return
 	}
 	modeOf := func(id proto.ServerID) status.Mode { return askMode(ctx, cfg, q.Config.Member(id)) }
-	hasHistory := hasLogs(cfg.DataLogDir) || hasFiles(files.Dir(cfg.DataDir), "snapshot.[^0]*")
+	hasHistory := hasLogs(cfg.DataLogDir) || hasFiles(filenames.Dir(cfg.DataDir), "snapshot.[^0]*")
 	if hasHistory && modeOf(ids[0]) != status.Standalone { // or its volume is a leftover
 		return
 	}

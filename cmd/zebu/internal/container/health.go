@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/conf"
+	"zebu/conf/samehost"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/samehost"
 )
 
 const healthTimeout = 5 * time.Second

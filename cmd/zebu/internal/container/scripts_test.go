@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"zebu/internal/client/fourletter"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/wait"
 )
 
 func TestChartLocksNoClientOutUnannounced(t *testing.T) {

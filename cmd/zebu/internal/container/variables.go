@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/sys/textfile"
+	"zebu/internal/text/textfile"
 )
 
 var (

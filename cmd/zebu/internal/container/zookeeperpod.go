@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"zebu/internal/files"
+	"zebu/storage/filenames"
 )
 
 const bitnamiConfDir = "/opt/bitnami/zookeeper/conf"
@@ -40,7 +40,7 @@ func (z *zooKeeper) checkChart() {
 	const choice = "ZOO_ENABLE_AUTH makes zebu refuse all clients without SASL, but Bitnami's " +
 		"image leaves that to the ACLs. Set ZOO_CFG_" + requireSASL + " to true to refuse them, " +
 		"or to false to rely on your ACLs (docs/bitnami.md#zookeeper)"
-	zebuHasRun := exists(filepath.Join(z.volumes.data, files.Version, files.HistoryEndCopy))
+	zebuHasRun := exists(filepath.Join(z.volumes.data, filenames.Version, filenames.HistoryEndCopy))
 	if z.volumes.hasData() && !zebuHasRun {
 		z.failf(choice)
 	} else {

@@ -1,4 +1,4 @@
-// Package copytree runs 'zebu copy', and 'zebu restore' for a subtree. Package mirror does the
+// Package copytree runs 'zebu copy', and 'zebu restore' for a subtree. Package treecopy does the
 // copying; this one finds the credentials, and prints the progress, the steps and the summary.
 package copytree
 
@@ -17,10 +17,10 @@ import (
 
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/mirror"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 // Exit codes of 'zebu copy' besides 0 to 2. They are the same as those of 'zebu cli'.
@@ -35,10 +35,10 @@ const maxWarnings = 50
 
 // Job is one run of the command.
 type Job struct {
-	Options mirror.Options
+	Options treecopy.Options
 	Verify  bool          // only compare
 	Follow  bool          // continue to copy changes
-	Rescan  time.Duration // see [mirror.Mirror.Follow]
+	Rescan  time.Duration // see [treecopy.Mirror.Follow]
 	JSON    bool
 	Quiet   bool     // show no progress
 	Restore *Restore // nil for a copy
@@ -92,11 +92,11 @@ func (j *Job) Run(ctx context.Context, stdout, stderr io.Writer) (err error) {
 	return j.finish(ctx, m.Progress(), err)
 }
 
-func (j *Job) open(ctx context.Context) (*mirror.Mirror, error) {
+func (j *Job) open(ctx context.Context) (*treecopy.Mirror, error) {
 	if j.Restore != nil {
 		return j.openRestore(ctx)
 	}
-	return mirror.Open(ctx, j.Options)
+	return treecopy.Open(ctx, j.Options)
 }
 
 // warn reports a node that could not be copied.
@@ -122,7 +122,7 @@ func (j *Job) quote(path string) string {
 }
 
 // printStep prints a step of a dry run, or a difference.
-func (j *Job) printStep(s mirror.Step) {
+func (j *Job) printStep(s treecopy.Step) {
 	j.progress.Clear()
 	if !j.JSON || !utf8.ValidString(s.Path) {
 		s.Path = j.quote(s.Path)
@@ -144,11 +144,11 @@ type Summary struct {
 	Error       string `json:"error,omitempty"`
 	Zxid        string `json:"zxid,omitempty"` // of the state of a restore
 	ElapsedMS   int64  `json:"elapsed_ms"`
-	mirror.Progress
+	treecopy.Progress
 }
 
 // finish prints the summary and returns the error with its exit code.
-func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error {
+func (j *Job) finish(ctx context.Context, done treecopy.Progress, err error) error {
 	s := Summary{
 		Mode:        j.mode(),
 		Source:      j.Options.Source.String(),
@@ -198,8 +198,8 @@ func (j *Job) finish(ctx context.Context, done mirror.Progress, err error) error
 
 // exitError adds the exit code to an error.
 func (j *Job) exitError(ctx context.Context, err error) error {
-	var option *mirror.OptionError
-	var end *mirror.EndError
+	var option *treecopy.OptionError
+	var end *treecopy.EndError
 	switch {
 	case err == nil:
 		return nil
@@ -207,14 +207,14 @@ func (j *Job) exitError(ctx context.Context, err error) error {
 		return exit.With(ExitInterrupted, errors.New("interrupted"))
 	case errors.As(err, &option):
 		return exit.With(exit.Invalid, err)
-	case errors.Is(err, mirror.ErrNoSource):
+	case errors.Is(err, treecopy.ErrNoSource):
 		return exit.With(ExitNoNode, err)
 	case errors.As(err, &end) && j.Restore != nil:
 		err = fmt.Errorf("%w%s", err, connectHint(err, "--", "--etcd-user"))
 	case errors.As(err, &end):
 		err = fmt.Errorf("%w%s", err, endHint(end))
 	}
-	if errors.Is(err, proto.ErrConnectionLoss) || mirror.Unreachable(err) {
+	if errors.Is(err, proto.ErrConnectionLoss) || treecopy.Unreachable(err) {
 		return exit.With(ExitUnreachable, err)
 	}
 	return err

@@ -18,8 +18,8 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/sys/exit"
-	"zebu/mirror"
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 func TestCopyError(t *testing.T) {
@@ -33,9 +33,9 @@ func TestCopyError(t *testing.T) {
 		{t.Context(), errors.New("x"), exit.Unexpected},
 		{t.Context(), &client.ConnectionError{Err: errors.New("x")}, ExitUnreachable},
 		{t.Context(), context.DeadlineExceeded, ExitUnreachable},
-		{t.Context(), mirror.ErrNoSource, ExitNoNode},
+		{t.Context(), treecopy.ErrNoSource, ExitNoNode},
 		{t.Context(), proto.ErrNoAuth, exit.Unexpected},
-		{cancelled, mirror.ErrNoSource, ExitInterrupted},
+		{cancelled, treecopy.ErrNoSource, ExitInterrupted},
 	} {
 		assert.Equal(t, c.code, exit.Code(new(Job).exitError(c.ctx, c.err)), "%v", c.err)
 	}
@@ -43,14 +43,14 @@ func TestCopyError(t *testing.T) {
 
 func TestCopyProgress(t *testing.T) {
 	for _, c := range []struct {
-		now, before mirror.Progress
+		now, before treecopy.Progress
 		want        string
 	}{
-		{mirror.Progress{Visited: 500, Total: 2000, Bytes: 3 << 20}, mirror.Progress{Visited: 400}, "copy: 500 of 2000 nodes, 3072 KiB, 50 nodes/s, ETA 30s"},
-		{mirror.Progress{Visited: 500, Total: -1, Bytes: 30 << 20, Failed: 2}, mirror.Progress{}, "copy: 500 nodes, 30 MiB, 250 nodes/s, 2 failed"},
-		{mirror.Progress{Visited: 500, Total: 499, Bytes: 7}, mirror.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
-		{mirror.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, mirror.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
-		{mirror.Progress{Following: true, SourceLost: true, LagMillis: 10}, mirror.Progress{}, "copy: the source is lost; lag at least 1s"},
+		{treecopy.Progress{Visited: 500, Total: 2000, Bytes: 3 << 20}, treecopy.Progress{Visited: 400}, "copy: 500 of 2000 nodes, 3072 KiB, 50 nodes/s, ETA 30s"},
+		{treecopy.Progress{Visited: 500, Total: -1, Bytes: 30 << 20, Failed: 2}, treecopy.Progress{}, "copy: 500 nodes, 30 MiB, 250 nodes/s, 2 failed"},
+		{treecopy.Progress{Visited: 500, Total: 499, Bytes: 7}, treecopy.Progress{Visited: 500}, "copy: 500 of 500 nodes, 7 B, 0 nodes/s"},
+		{treecopy.Progress{Following: true, Changes: 7, Pending: 3, LagMillis: 1250, Created: 1}, treecopy.Progress{}, "following: 7 changes, 3 pending, lag 1.2s, 1 created, 0 updated, 0 deleted, 0 failed"},
+		{treecopy.Progress{Following: true, SourceLost: true, LagMillis: 10}, treecopy.Progress{}, "copy: the source is lost; lag at least 1s"},
 	} {
 		assert.Equal(t, c.want, progressText("copy", c.now, c.before, 2*time.Second))
 	}
@@ -77,9 +77,9 @@ func TestCopyIdentity(t *testing.T) {
 		{"etcd://h", "@/none/such", "no such file"},
 		{"h", "@" + secret + " ip:1", ":[{joe a:b} {ip 1}]"},
 	} {
-		l, err := mirror.ParseLocation(c.end)
+		l, err := treecopy.ParseLocation(c.end)
 		require.NoError(t, err)
-		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), mirror.TLS{}, &connect.Target{})
+		auths, err := ParseCredentials("src", &l, strings.Fields(c.auth), treecopy.TLS{}, &connect.Target{})
 		got := fmt.Sprint(l.User, ":", l.Password, auths)
 		if err != nil {
 			got = err.Error()
@@ -89,7 +89,7 @@ func TestCopyIdentity(t *testing.T) {
 }
 
 func TestEndHint(t *testing.T) {
-	for want, err := range map[string]*mirror.EndError{
+	for want, err := range map[string]*treecopy.EndError{
 		"":                            {Err: errors.New("x")},
 		"--dst-auth":                  {Destination: true, Err: rpctypes.ErrUserEmpty},
 		"--src-auth":                  {Err: fmt.Errorf("x: %w", rpctypes.ErrAuthFailed)},
@@ -117,5 +117,5 @@ func TestSummaryCountsCounters(t *testing.T) {
 func TestAdviceKeepsACLsAndQuotas(t *testing.T) {
 	assert.Contains(t, copyHint(proto.ErrInvalidACL), "enable its authProvider")
 	assert.NotContains(t, copyHint(proto.ErrInvalidACL), "--acl=open")
-	assert.Contains(t, summaryText(Summary{Progress: mirror.Progress{Quotas: true}}), "has quotas")
+	assert.Contains(t, summaryText(Summary{Progress: treecopy.Progress{Quotas: true}}), "has quotas")
 }

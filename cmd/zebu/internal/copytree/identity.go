@@ -14,37 +14,37 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
+	"zebu/conf/samehost"
 	"zebu/internal/client"
-	"zebu/internal/client/samehost"
-	"zebu/mirror"
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 // ParseEnd parses the source or the destination. A path alone means the servers of t.
-func ParseEnd(ctx context.Context, text string, t *connect.Target) (mirror.Location, error) {
+func ParseEnd(ctx context.Context, text string, t *connect.Target) (treecopy.Location, error) {
 	if !strings.HasPrefix(text, "/") {
-		return mirror.ParseLocation(text)
+		return treecopy.ParseLocation(text)
 	}
 	text, err := t.FullPath(text)
 	if err != nil {
-		return mirror.Location{}, err
+		return treecopy.Location{}, err
 	}
 	addrs, err := t.ClientPorts(ctx)
 	if err != nil {
-		return mirror.Location{}, err
+		return treecopy.Location{}, err
 	}
 	scheme := "zk://"
 	if t.UsesTLS(addrs) {
 		scheme = "zks://"
 	}
-	l, err := mirror.ParseLocation(scheme + strings.Join(addrs, ",") + text)
+	l, err := treecopy.ParseLocation(scheme + strings.Join(addrs, ",") + text)
 	l.Dial = t.Dial
 	return l, err
 }
 
 // sharedCredentials returns the credentials that every command has. It stores those for etcd and
 // SASL in the location. If the user has asked for TLS, an address without TLS gets none.
-func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Auth) {
+func sharedCredentials(l *treecopy.Location, t *connect.Target) (auths []treecopy.Auth) {
 	switch {
 	case t.WantsTLS() && l.TLS == nil:
 	case l.Etcd && l.User == "":
@@ -52,7 +52,7 @@ func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Au
 	case !l.Etcd:
 		l.Login = t.JobLogin
 		for _, a := range t.Auth {
-			auths = append(auths, mirror.Auth(a))
+			auths = append(auths, treecopy.Auth(a))
 		}
 	}
 	return auths
@@ -61,20 +61,20 @@ func sharedCredentials(l *mirror.Location, t *connect.Target) (auths []mirror.Au
 // ParseCredentials parses the credentials for the source or the destination. For etcd, it stores
 // them in the location. Without flags for this side, it uses those of shared.
 func ParseCredentials(
-	side string, l *mirror.Location, auths []string, t mirror.TLS, shared *connect.Target,
-) ([]mirror.Auth, error) {
+	side string, l *treecopy.Location, auths []string, t treecopy.TLS, shared *connect.Target,
+) ([]treecopy.Auth, error) {
 	switch {
-	case l.TLS != nil && t == mirror.TLS{} && shared.TLS.IsSet():
-		l.TLS = new(mirror.TLS(shared.TLS))
+	case l.TLS != nil && t == treecopy.TLS{} && shared.TLS.IsSet():
+		l.TLS = new(treecopy.TLS(shared.TLS))
 	case l.TLS != nil:
-		if (t != mirror.TLS{}) {
+		if (t != treecopy.TLS{}) {
 			l.Dial = nil
 		} else if shared.WantsTLS() && !l.Etcd {
 			l.Dial = shared.Dial
 		}
 		t.Flags = "--" + side + "-"
 		l.TLS = &t
-	case t != mirror.TLS{}:
+	case t != treecopy.TLS{}:
 		return nil, fmt.Errorf("--%s-cacert, --%s-cert and --%s-key need a zks:// or etcds:// "+
 			"address, not %v", side, side, side, l)
 	}
@@ -101,11 +101,11 @@ func ParseCredentials(
 	return nil, nil
 }
 
-func sessionAuths(args []string) ([]mirror.Auth, error) {
+func sessionAuths(args []string) ([]treecopy.Auth, error) {
 	parsed, err := connect.ParseAuths(args)
-	var auths []mirror.Auth
+	var auths []treecopy.Auth
 	for _, a := range parsed {
-		auths = append(auths, mirror.Auth(a))
+		auths = append(auths, treecopy.Auth(a))
 	}
 	return auths, err
 }
@@ -113,9 +113,9 @@ func sessionAuths(args []string) ([]mirror.Auth, error) {
 // copyHint returns a hint for a node that could not be copied.
 func copyHint(err error) string {
 	switch {
-	case errors.Is(err, mirror.ErrCounterLimit):
+	case errors.Is(err, treecopy.ErrCounterLimit):
 		return " (see --counter-steps)"
-	case errors.Is(err, mirror.ErrAnonymous):
+	case errors.Is(err, treecopy.ErrAnonymous):
 		return " (see --dst-auth)"
 	case errors.Is(err, proto.ErrNoAuth):
 		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --src-auth or " +
@@ -132,7 +132,7 @@ func copyHint(err error) string {
 // restoreHint returns a hint for a node that could not be restored.
 func restoreHint(err error) string {
 	switch {
-	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, mirror.ErrAnonymous):
+	case errors.Is(err, proto.ErrNoAuth), errors.Is(err, treecopy.ErrAnonymous):
 		return " (set a SASL user with CLIENT_JVMFLAGS, or a digest user with --auth)"
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		return " (set the user with --etcd-user)"
@@ -143,7 +143,7 @@ func restoreHint(err error) string {
 }
 
 // endHint returns a hint for a source or destination that could not be opened.
-func endHint(err *mirror.EndError) string {
+func endHint(err *treecopy.EndError) string {
 	if err.Destination {
 		return connectHint(err, "--dst-", "--dst-auth")
 	}
@@ -159,7 +159,7 @@ func connectHint(err error, prefix, userFlag string) string {
 		return fmt.Sprintf(" (set the CA certificates to trust with %scacert FILE)", prefix)
 	case errors.As(err, &name):
 		return " (use the host name in the server's certificate)"
-	case errors.Is(err, mirror.ErrRefused):
+	case errors.Is(err, treecopy.ErrRefused):
 		return fmt.Sprintf(" (set a client certificate that the server accepts with %scert "+
 			"FILE and %skey FILE)", prefix, prefix)
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed),
@@ -171,7 +171,7 @@ func connectHint(err error, prefix, userFlag string) string {
 
 // DefaultTLS finds certificates for each zks:// address that has no flags for them. They come
 // from the properties of ZooKeeper's client, or else from this machine's server.
-func DefaultTLS(ends ...*mirror.Location) (err error) {
+func DefaultTLS(ends ...*treecopy.Location) (err error) {
 	settings := client.TLSSettings{Properties: conf.ClientProperties(os.Getenv)}
 	for _, l := range ends {
 		if l.Etcd || l.TLS == nil || l.Dial != nil || client.TLSFiles(*l.TLS).IsSet() {

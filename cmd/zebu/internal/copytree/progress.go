@@ -6,18 +6,18 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/sys/ui"
-	"zebu/mirror"
+	"zebu/internal/text/ui"
+	"zebu/storage/treecopy"
 )
 
 // showProgress prints the progress at intervals until ctx ends.
-func (j *Job) showProgress(ctx context.Context, current func() mirror.Progress) {
+func (j *Job) showProgress(ctx context.Context, current func() treecopy.Progress) {
 	if j.Quiet {
 		return
 	}
 	t := time.NewTicker(j.progress.Interval())
 	defer t.Stop()
-	var before mirror.Progress
+	var before treecopy.Progress
 	last := j.start
 	for {
 		select {
@@ -37,7 +37,7 @@ func (j *Job) showProgress(ctx context.Context, current func() mirror.Progress) 
 
 // progressText returns the progress line: what was done, the speed since the previous line, and the
 // remaining time.
-func progressText(mode string, now, before mirror.Progress, d time.Duration) string {
+func progressText(mode string, now, before treecopy.Progress, d time.Duration) string {
 	if now.SourceLost {
 		return fmt.Sprintf("%s: the source is lost; lag at least %ds", mode, max(1, now.LagMillis/1000))
 	}

@@ -15,10 +15,10 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
 )
 
 // maxListedWatches limits the listing of watches, which blocks writes on ZooKeeper.
@@ -118,8 +118,8 @@ func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	before := time.Now()
-	text, err := fourletter.AskWith(ctx, c.Dial, s.Addr, roster.Word)
-	var r roster.Roster
+	text, err := fourletter.AskWith(ctx, c.Dial, s.Addr, memberinfo.Word)
+	var r memberinfo.Roster
 	if err != nil || json.Unmarshal([]byte(text), &r) != nil || r.Time == 0 {
 		return nil
 	}

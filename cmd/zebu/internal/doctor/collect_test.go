@@ -11,9 +11,9 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/peertest"
 	"zebu/proto"
+	"zebu/test/harness/level"
+	"zebu/test/harness/peertest"
 )
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }

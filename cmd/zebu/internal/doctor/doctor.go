@@ -12,12 +12,12 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/cmd/zebu/internal/timeline"
 	"zebu/conf"
-	"zebu/internal/checklist"
+	"zebu/conf/checklist"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
 )
 
 // State is what is known about an ensemble.
@@ -50,7 +50,7 @@ type State struct {
 	treeErr error
 
 	timeline timeline.Timeline
-	starts   []incident.Entry // the last one of each server
+	starts   []journal.Entry // the last one of each server
 }
 
 // Server is a server that serves clients. The exported fields come from srvr.

@@ -17,15 +17,15 @@ import (
 	"zebu/conf"
 	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
 )
 
 // recorded returns an answer of Apache ZooKeeper.
 func recorded(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../../status/testdata/apache-3.9.5/" + name + ".txt")
+	text, err := os.ReadFile("../../../../internal/monitor/status/testdata/apache-3.9.5/" + name + ".txt")
 	require.NoError(t, err)
 	return string(text)
 }

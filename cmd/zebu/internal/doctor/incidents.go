@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"zebu/cmd/zebu/internal/timeline"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 )
 
 // recentEvent is how far back events are findings.
@@ -15,19 +15,19 @@ const recentEvent = 24 * time.Hour
 
 // eventRules says which kinds of events are findings. They are in the past, so only a slow
 // or bad disk, which stays so, is more than a note.
-var eventRules = map[incident.Kind]rule{
-	incident.Election:       elections,
-	incident.SessionExpired: expiredSessions,
-	incident.SlowDisk:       slowFsync,
-	incident.Start:          crashes,
-	incident.Stop:           crashes,
-	incident.Damage: {Warning, "damage", "Check this disk, and replace it if corruption recurs. " +
+var eventRules = map[journal.Kind]rule{
+	journal.Election:       elections,
+	journal.SessionExpired: expiredSessions,
+	journal.SlowDisk:       slowFsync,
+	journal.Start:          crashes,
+	journal.Stop:           crashes,
+	journal.Damage: {Warning, "damage", "Check this disk, and replace it if corruption recurs. " +
 		"'zebu events --kind damage' shows what was repaired."},
-	incident.Stall: {Note, "stalls", "Give the server enough CPU time and memory, disable swap, " +
+	journal.Stall: {Note, "stalls", "Give the server enough CPU time and memory, disable swap, " +
 		"and check its disks. 'zebu events' shows what followed."},
-	incident.SlowRequest: {Note, "slow requests", "Each line shows where the time was spent. " +
+	journal.SlowRequest: {Note, "slow requests", "Each line shows where the time was spent. " +
 		"'zebu events' shows what happened on the other members meanwhile."},
-	incident.Limit: {Note, "limits",
+	journal.Limit: {Note, "limits",
 		"Fix these clients, or raise the limits. 'zebu top' shows their traffic."},
 }
 
@@ -36,9 +36,9 @@ var crashes = rule{Note, "crashes",
 
 // collectEvents reads the recent events of the members that record any.
 func (state *State) collectEvents(ctx context.Context) {
-	q := incident.Query{Since: time.Now().Add(-recentEvent)}
+	q := journal.Query{Since: time.Now().Add(-recentEvent)}
 	sources := timeline.Members(state.Target, state.Members)
-	lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
+	lastStart := journal.Query{Kinds: []journal.Kind{journal.Start}, Limit: 1}
 	var group sync.WaitGroup
 	group.Go(func() { state.timeline = *timeline.Collect(ctx, sources, q) })
 	group.Go(func() { state.starts = timeline.Collect(ctx, sources, lastStart).Entries })
@@ -60,11 +60,11 @@ func (all *findings) checkTimelineGaps(state *State) {
 }
 
 // checkEvents reports the latest events first.
-func (all *findings) checkEvents(entries []incident.Entry) {
+func (all *findings) checkEvents(entries []journal.Entry) {
 	for _, e := range slices.Backward(entries) {
 		r, isFinding := eventRules[e.Kind]
 		// The beginning of service repeats why the role before has ended.
-		isRoleEnd := e.Kind == incident.Election && e.Facts["epoch"] == ""
+		isRoleEnd := e.Kind == journal.Election && e.Facts["epoch"] == ""
 		if !isFinding || !e.IsProblem() || isRoleEnd {
 			continue
 		}
@@ -72,7 +72,7 @@ func (all *findings) checkEvents(entries []incident.Entry) {
 		if e.Server == 0 {
 			all.add(r, "%s: %s", when, e.Text)
 		} else {
-			all.add(r, "%s, server %s: %s", when, incident.ServerName(e.Server), e.Text)
+			all.add(r, "%s, server %s: %s", when, journal.ServerName(e.Server), e.Text)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 )
 
 // maxDrops is how often a member may lose its link to one leader within an hour.
@@ -19,18 +19,18 @@ var unstableLink = rule{Warning, "links", "Its clients' requests fail or wait ea
 
 // checkDrops finds followers that are dropped repeatedly. It uses the events of both sides, because
 // the same fault can keep those of one side from arriving here.
-func (all *findings) checkDrops(entries []incident.Entry) {
+func (all *findings) checkDrops(entries []journal.Entry) {
 	series := map[string][]string{} // the texts of the events, by what has happened
 	for _, e := range entries {
-		what, server, epoch := "", incident.ServerName(e.Server), e.Facts["epoch"]
+		what, server, epoch := "", journal.ServerName(e.Server), e.Facts["epoch"]
 		switch {
 		case !e.IsProblem() || time.Since(e.Time) > time.Hour:
 			continue
-		case e.Kind == incident.Link && e.Facts["peer"] != "" && e.Millis > 0: // it was silent
+		case e.Kind == journal.Link && e.Facts["peer"] != "" && e.Millis > 0: // it was silent
 			what = fmt.Sprintf("server %s dropped server %s", server, e.Facts["peer"])
 		case strings.Contains(e.Text, "this server observes"):
 			continue // an observer also rejoins whenever its master restarts
-		case e.Kind == incident.Election && epoch != "":
+		case e.Kind == journal.Election && epoch != "":
 			what = fmt.Sprintf("server %s joined leader %s in epoch %s",
 				server, e.Facts["leader"], epoch)
 		default:

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
@@ -14,14 +14,14 @@ var tooLittleMemory = rule{Warning, "memory", "These requests fail on every atte
 
 // checkRefusedResponses reports the last refusal for each server and key. It leaves out those from
 // before a restart, which may have raised the limit.
-func (all *findings) checkRefusedResponses(entries []incident.Entry) {
+func (all *findings) checkRefusedResponses(entries []journal.Entry) {
 	hasRestarted, isReported := map[proto.ServerID]bool{}, map[string]bool{}
 	for _, e := range slices.Backward(entries) {
-		if e.Kind == incident.Start {
+		if e.Kind == journal.Start {
 			hasRestarted[e.Server] = true
 		}
 		subject := fmt.Sprint(e.Server, e.Paths)
-		isRefusal := e.Kind == incident.Memory && e.Omitted == 0
+		isRefusal := e.Kind == journal.Memory && e.Omitted == 0
 		if isRefusal && !hasRestarted[e.Server] && !isReported[subject] {
 			isReported[subject] = true
 			when := e.Time.UTC().Format(time.RFC3339)

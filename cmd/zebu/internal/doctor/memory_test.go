@@ -7,25 +7,25 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
 func TestRefusedResponsesAreReportedUntilARestart(t *testing.T) {
-	entry := func(server proto.ServerID, kind incident.Kind, key, text string) incident.Entry {
-		event := incident.Event{Kind: kind, Text: text, Paths: []string{key}, Routine: true}
-		return incident.Entry{Server: server, Event: event}
+	entry := func(server proto.ServerID, kind journal.Kind, key, text string) journal.Entry {
+		event := journal.Event{Kind: kind, Text: text, Paths: []string{key}, Routine: true}
+		return journal.Entry{Server: server, Event: event}
 	}
 	state := healthy(t)
-	state.timeline.Entries = []incident.Entry{
-		entry(1, incident.Memory, "/a", "earlier"),
-		entry(2, incident.Memory, "/b", "before the restart"),
-		entry(1, incident.Memory, "/a", "first"),
-		entry(2, incident.Start, "", ""),
-		entry(2, incident.Memory, "/a", "second"),
-		entry(2, incident.Memory, "/c", "third"),
-		entry(2, incident.LeaseExpired, "/d", "another kind"),
-		{Server: 2, Event: incident.Event{Kind: incident.Memory, Omitted: 3}},
+	state.timeline.Entries = []journal.Entry{
+		entry(1, journal.Memory, "/a", "earlier"),
+		entry(2, journal.Memory, "/b", "before the restart"),
+		entry(1, journal.Memory, "/a", "first"),
+		entry(2, journal.Start, "", ""),
+		entry(2, journal.Memory, "/a", "second"),
+		entry(2, journal.Memory, "/c", "third"),
+		entry(2, journal.LeaseExpired, "/d", "another kind"),
+		{Server: 2, Event: journal.Event{Kind: journal.Memory, Omitted: 3}},
 	}
 	all := Check(state)
 	require.Len(t, all, 1)
@@ -40,8 +40,8 @@ func TestRefusedResponsesAreReportedUntilARestart(t *testing.T) {
 func TestManyRefusedResponsesAreCounted(t *testing.T) {
 	state := healthy(t)
 	for i := range maxDetails + 2 {
-		event := incident.Event{Kind: incident.Memory, Paths: []string{fmt.Sprint("/", i)}}
-		state.timeline.Entries = append(state.timeline.Entries, incident.Entry{Server: 1, Event: event})
+		event := journal.Event{Kind: journal.Memory, Paths: []string{fmt.Sprint("/", i)}}
+		state.timeline.Entries = append(state.timeline.Entries, journal.Entry{Server: 1, Event: event})
 	}
 	all := Check(state)
 	require.Len(t, all, 1)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/checklist"
-	"zebu/internal/client/roster"
-	"zebu/internal/incident"
+	"zebu/conf/checklist"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
 )
 
 // productionCheck is the check of the findings that only matter in production.
@@ -38,7 +38,7 @@ func (all *findings) checkProduction(state *State) {
 	}
 	recorded := 0
 	for _, start := range state.starts {
-		text, ok := start.Facts[incident.UnfitFact]
+		text, ok := start.Facts[journal.UnfitFact]
 		if ok {
 			recorded++
 		}
@@ -57,12 +57,12 @@ func (all *findings) checkProduction(state *State) {
 		}
 	}
 	if n := len(state.Servers) - recorded; n > 0 && !state.HasSettings {
-		all.add(settingsUnseen, "the settings of %s are unknown", incident.Count(n, "server"))
+		all.add(settingsUnseen, "the settings of %s are unknown", journal.Count(n, "server"))
 	}
 	all.checkMachines(state.Servers)
 }
 
-func serverName(e incident.Entry) string {
+func serverName(e journal.Entry) string {
 	if e.Server == 0 {
 		return "the server"
 	}
@@ -112,7 +112,7 @@ func (all *findings) checkMachines(servers []*Server) {
 			continue
 		}
 		host := strings.ToLower(m.Addrs[0].Host)
-		if roster.IsLoopback(host) {
+		if memberinfo.IsLoopback(host) {
 			host = "localhost"
 		}
 		if other, taken := first[host]; taken {
@@ -129,7 +129,7 @@ func checklistLine(all []Finding) string {
 	if len(failed) == 0 {
 		return ""
 	}
-	line := "Not production-ready: " + incident.Count(len(failed), "finding") + "."
+	line := "Not production-ready: " + journal.Count(len(failed), "finding") + "."
 	if failed[0].Severity == Note {
 		line += " With --production, they are warnings."
 	}

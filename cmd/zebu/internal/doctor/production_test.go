@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"zebu/internal/checklist"
-	"zebu/internal/incident"
+	"zebu/conf/checklist"
+	"zebu/internal/monitor/journal"
 	"zebu/quorum"
 )
 
 func TestChecklist(t *testing.T) {
-	recorded := func(unfit string) []incident.Entry {
-		e := incident.Entry{Server: 2}
-		e.Facts = map[string]string{incident.UnfitFact: unfit}
-		return []incident.Entry{e}
+	recorded := func(unfit string) []journal.Entry {
+		e := journal.Entry{Server: 2}
+		e.Facts = map[string]string{journal.UnfitFact: unfit}
+		return []journal.Entry{e}
 	}
 	for want, change := range map[string]func(*State){
 		"server 2: forceSync is no": func(s *State) { s.starts = recorded("forceSync") },

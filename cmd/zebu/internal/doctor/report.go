@@ -11,11 +11,11 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/checklist"
-	"zebu/internal/preflight"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/conf/checklist"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/quorum"
+	"zebu/server/configcheck"
 )
 
 // Report is the result of 'zebu doctor'. Scripts read it as JSON.
@@ -44,7 +44,7 @@ func (c *Collector) Examine(ctx context.Context, t *connect.Target, config conf.
 		state.addConfig(config)
 	}
 	if own := t.Config(); own != nil {
-		state.Loopbacks = preflight.LoopbackWarnings(ctx, own)
+		state.Loopbacks = configcheck.LoopbackWarnings(ctx, own)
 		state.Unfit, state.HasSettings = checklist.Unfit(own), true
 	}
 	state.Production = c.Production
@@ -77,7 +77,7 @@ func newState(e *statusreport.Report) *State {
 			Zxid:          s.LastZxid,
 			Outstanding:   *s.Outstanding,
 			id:            s.ID,
-			isVendorBuild: preflight.IsVendorBuild(s.Version),
+			isVendorBuild: configcheck.IsVendorBuild(s.Version),
 		}
 		if s.Lag != nil {
 			server.Lag = *s.Lag
@@ -92,13 +92,13 @@ func (s *State) addConfig(o conf.Options) {
 	c, errs := conf.Inspect(o)
 	errs = append(errs, c.StartErrors()...)
 	s.HasConfig = true
-	for _, failure := range slices.DeleteFunc(errs, preflight.IsMissingMyID) {
+	for _, failure := range slices.DeleteFunc(errs, configcheck.IsMissingMyID) {
 		s.ConfigErrors = append(s.ConfigErrors, failure.Error())
 	}
 	s.config, s.MaxBuffer = c, c.Limits.MaxBuffer
-	preflight.WarnOfLostOptions(c)
+	configcheck.WarnOfLostOptions(c)
 	for _, warning := range c.Warnings() {
-		if preflight.IsLost(warning) && s.hasApache() {
+		if configcheck.IsLost(warning) && s.hasApache() {
 			s.LostSettings = append(s.LostSettings, warning.String())
 		} else {
 			s.ConfigWarnings = append(s.ConfigWarnings, warning.String())

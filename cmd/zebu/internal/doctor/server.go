@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"zebu/status"
+	"zebu/internal/monitor/status"
 )
 
 // Values above these limits are findings. docs/reference/checks.md lists them.

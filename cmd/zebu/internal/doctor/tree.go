@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"zebu/internal/client"
-	"zebu/internal/orders"
 	"zebu/proto"
+	"zebu/proto/adminaction"
 )
 
 const (
@@ -141,7 +141,7 @@ func (t *tree) add(n node) {
 	t.findings.checkCounters(&n)
 	for _, entry := range n.acl {
 		known := []string{"world", "digest", "ip", "sasl", "x509"}
-		if !slices.Contains(known, entry.ID.Scheme) && n.path != orders.Path {
+		if !slices.Contains(known, entry.ID.Scheme) && n.path != adminaction.Path {
 			t.findings.add(unknownScheme, "the ACL of %s has the scheme %s", n.path,
 				entry.ID.Scheme)
 		}

@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
 	"zebu/lab"
 	"zebu/lab/live"
 	"zebu/lab/report"
+	"zebu/test/harness/level"
 )
 
 // shown is what the live page gets for a run.

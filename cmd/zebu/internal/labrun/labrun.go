@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"zebu/internal/sys/textfile"
-	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/textfile"
+	"zebu/internal/text/ui"
 	"zebu/lab"
 	"zebu/lab/report"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/lab"
 	"zebu/lab/report"
 )

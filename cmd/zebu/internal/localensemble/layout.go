@@ -12,10 +12,10 @@ import (
 	"unicode/utf16"
 
 	"zebu/conf"
-	"zebu/internal/access/superpassword"
-	"zebu/internal/files"
-	"zebu/internal/preflight"
+	"zebu/conf/superpassword"
 	"zebu/internal/sys/vfs"
+	"zebu/server/configcheck"
+	"zebu/storage/filenames"
 )
 
 const (
@@ -122,7 +122,7 @@ func previousLayout(dir string) (*layout, error) {
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	c, err := preflight.Load(conf.Options{File: file})
+	c, err := configcheck.Load(conf.Options{File: file})
 	if err != nil {
 		return nil, fmt.Errorf("read the ensemble in %s: %w", dir, err)
 	}
@@ -191,7 +191,7 @@ func (l *layout) write() error {
 			return err
 		}
 		// The server itself follows all links to directories.
-		versionDir := files.Dir(l.data(id))
+		versionDir := filenames.Dir(l.data(id))
 		err := errors.Join(vfs.CheckDir(versionDir), vfs.CheckFiles(vfs.Guarded, versionDir))
 		if err != nil {
 			return err

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/freeport"
 	"zebu/internal/sys/exit"
 	"zebu/proto"
+	"zebu/test/harness/freeport"
 )
 
 // newLayout returns a layout with free ports.

@@ -13,8 +13,8 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
-	"zebu/status"
 )
 
 // member is a server of a local ensemble. Only the ensemble's loop uses it.

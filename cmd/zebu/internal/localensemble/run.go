@@ -15,11 +15,11 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
-	"zebu/internal/access/superpassword"
+	"zebu/conf/superpassword"
 	"zebu/internal/client"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/sys/ui"
-	"zebu/status"
+	"zebu/internal/text/ui"
 )
 
 const (

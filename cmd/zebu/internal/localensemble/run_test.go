@@ -22,9 +22,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/dev/wait"
 	"zebu/internal/sys/exit"
+	"zebu/test/harness/tooltest"
+	"zebu/test/harness/wait"
 )
 
 // fakeServerVariable makes this test program run as a fake server.

@@ -11,8 +11,8 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/sys/terminal"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/terminal"
 )
 
 // serverCerts and clientCerts return directories with the files tls.crt, tls.key and ca.crt.

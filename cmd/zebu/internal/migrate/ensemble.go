@@ -16,11 +16,11 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/data/datadir"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
+	"zebu/storage/datadir"
 )
 
 // members are the rows of 'zebu status'. The first is the server that the command replaces.

@@ -11,13 +11,13 @@ import (
 	"unicode"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
-	"zebu/internal/checklist"
-	"zebu/internal/preflight"
-	"zebu/internal/sys/javaopt"
-	"zebu/internal/sys/ui"
+	"zebu/conf/checklist"
+	"zebu/conf/jaas"
+	"zebu/conf/javaopt"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
-	"zebu/status"
+	"zebu/internal/text/ui"
+	"zebu/server/configcheck"
 )
 
 // examination is a plan with the reasons for its verdict.
@@ -217,21 +217,21 @@ func (e *examination) checkPorts() (err error) {
 
 // checkStart is 'zebu config check'.
 func (e *examination) checkStart() {
-	result := preflight.Check(e.sources())
+	result := configcheck.Check(e.sources())
 	for _, err := range result.Errors {
 		e.refuse("%v", err)
 	}
 	for _, w := range result.Config.Warnings() {
 		switch {
-		case preflight.IsPortInUse(w):
-		case preflight.IsLost(w): // ZooKeeper lacks it too, because zebu gets all that it has
+		case configcheck.IsPortInUse(w):
+		case configcheck.IsLost(w): // ZooKeeper lacks it too, because zebu gets all that it has
 		case strings.HasPrefix(w.Message, "not supported"):
 			e.refuse("%v. Restart ZooKeeper without it first", w)
 		case w.Severity == conf.Serious:
 			e.note("%v", w)
 		}
 	}
-	if note := preflight.AdminPasswordNote(result.Config); note != "" {
+	if note := configcheck.AdminPasswordNote(result.Config); note != "" {
 		e.note("%s", note)
 	}
 }
@@ -241,7 +241,7 @@ func (e *examination) checkLogs() {
 	o := e.sources()
 	o.Define = e.process.Define
 	running, _ := conf.Inspect(o)
-	if !slices.ContainsFunc(running.Warnings(), preflight.IsUnwrittenLog) {
+	if !slices.ContainsFunc(running.Warnings(), configcheck.IsUnwrittenLog) {
 		return
 	}
 	e.note("zebu logs to standard error, and does not write ZooKeeper's log files")

@@ -9,7 +9,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 )
 

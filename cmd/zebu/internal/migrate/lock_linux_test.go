@@ -13,8 +13,8 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/client"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 	"zebu/zebutest"
 )
 

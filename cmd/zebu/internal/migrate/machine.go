@@ -8,8 +8,8 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/data/inuse"
 	"zebu/proto"
+	"zebu/storage/inuse"
 )
 
 // machine runs programs, shows processes and asks servers. Tests simulate one.

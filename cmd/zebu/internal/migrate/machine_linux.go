@@ -18,8 +18,8 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/data/inuse"
 	"zebu/proto"
+	"zebu/storage/inuse"
 )
 
 type linux struct{ proc procfs.FS }

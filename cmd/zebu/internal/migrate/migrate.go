@@ -12,10 +12,10 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
-	"zebu/internal/data/inuse"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
+	"zebu/storage/inuse"
 )
 
 // DefaultWait is the default of [Options].Wait.

@@ -17,12 +17,12 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/data/timetravel/timetraveltest"
-	"zebu/internal/dev/level"
-	"zebu/internal/sys/ui"
+	"zebu/internal/monitor/status"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
+	"zebu/storage/timetravel/timetraveltest"
+	"zebu/test/harness/level"
 )
 
 var undo = Options{Undo: true}

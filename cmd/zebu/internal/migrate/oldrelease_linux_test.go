@@ -16,15 +16,15 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
-	"zebu/internal/checklist"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/wait"
-	"zebu/internal/sys/ui"
+	"zebu/conf/checklist"
+	"zebu/internal/monitor/status"
+	"zebu/internal/text/ui"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/wait"
 )
 
 func TestDefaultsOf34(t *testing.T) {
@@ -293,7 +293,7 @@ func TestCuratorLockBelowProtectedParent(t *testing.T) {
 	level.NeedLong(t)
 	jars, err := peers.CuratorJars(t.Context())
 	peertest.RequirePeer(t, err)
-	classPath := peertest.CompileJava(t, "../../../../interop/recipes/RecipesDriver.java", peers.ClassPath(jars))
+	classPath := peertest.CompileJava(t, "../../../../test/interop/recipes/RecipesDriver.java", peers.ClassPath(jars))
 	e, hosts := startHosts(t, "3.6.4", 3)
 	must.Get(peertest.Connect(t, time.Minute, e.Addrs()...).Create("/team", nil, 0, zk.WorldACL(zk.PermCreate)))(t)
 	locks := 0

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/access/jaas"
-	"zebu/internal/sys/ui"
+	"zebu/conf/jaas"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/ui"
 )
 
 const (

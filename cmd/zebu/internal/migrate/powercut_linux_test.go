@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/powercut"
+	"zebu/test/harness/level"
+	"zebu/test/harness/must"
+	"zebu/test/harness/powercut"
 )
 
 // temporary matches the files of replaceFile. An interrupted run can leave one, which nothing reads.

@@ -13,8 +13,8 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 // print ignores errors, because a closed terminal must not end a migration halfway.

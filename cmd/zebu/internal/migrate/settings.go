@@ -9,7 +9,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/preflight"
+	"zebu/server/configcheck"
 )
 
 const (
@@ -27,7 +27,7 @@ var storeExtensions = []string{".pem", ".jks", ".p12", ".bcfks"}
 
 // knows reports whether the old release reads a setting.
 func (p *plan) knows(key string) bool {
-	since, _ := preflight.FirstRelease(key)
+	since, _ := configcheck.FirstRelease(key)
 	return !since.Lacks(p.Version)
 }
 

@@ -18,12 +18,12 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
-	"zebu/internal/data/inuse"
-	"zebu/internal/dev/freeport"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/sys/ui"
+	"zebu/internal/monitor/status"
+	"zebu/internal/text/ui"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/storage/inuse"
+	"zebu/test/harness/freeport"
+	"zebu/test/harness/peertest"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"zebu/internal/data/datadir"
-	"zebu/internal/data/inuse"
-	"zebu/internal/files"
 	"zebu/internal/sys/sleep"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/datadir"
+	"zebu/storage/filenames"
+	"zebu/storage/inuse"
 )
 
 // step is a change that can be made twice. If it has a text, that is printed first.
@@ -192,7 +192,7 @@ func (p *plan) removeOptions() error {
 	return removeFile(p.optionsFile())
 }
 
-func versionDir(dir string) string { return files.Dir(dir) }
+func versionDir(dir string) string { return filenames.Dir(dir) }
 
 func (p *plan) partialCopy() string { return p.Copy + ".partial" }
 
@@ -258,7 +258,7 @@ func (p *plan) checkDataForZooKeeper() error {
 		return err
 	}
 	dir := versionDir(c.DataDir)
-	if exists(filepath.Join(dir, files.KeysBegun)) {
+	if exists(filepath.Join(dir, filenames.KeysBegun)) {
 		return fmt.Errorf("the etcd API has been enabled, so ZooKeeper may be unable to read %s: "+
 			"convert the data as described in docs/replace-zookeeper.md#rolling-back", dir)
 	}
@@ -266,7 +266,7 @@ func (p *plan) checkDataForZooKeeper() error {
 		return err
 	}
 	// The check fails while zebu runs, and is repeated when it has stopped.
-	if damage, _ := datadir.Check(c); damage != "" || exists(filepath.Join(dir, files.Incomplete)) {
+	if damage, _ := datadir.Check(c); damage != "" || exists(filepath.Join(dir, filenames.Incomplete)) {
 		return fmt.Errorf("the history in %s is incomplete, and ZooKeeper would vote with it: "+
 			"let zebu resync from the leader first, or see docs/recovery.md", dir)
 	}

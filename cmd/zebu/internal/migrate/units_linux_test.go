@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/statusreport"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
-	"zebu/status"
 	"zebu/storage"
 )
 

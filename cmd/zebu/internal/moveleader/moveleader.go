@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/incident"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 )
 
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	if leader != nil && !slices.ContainsFunc(members, isLocalLeader) {
 		return fmt.Errorf("leadership transfer failed; run this command on the host of the "+
 			"leader, server %s:\n%w",
-			incident.ServerName(proto.ServerID(*leader)), errors.Join(problems...))
+			journal.ServerName(proto.ServerID(*leader)), errors.Join(problems...))
 	}
 	return fmt.Errorf("leadership transfer failed:\n%w", errors.Join(problems...))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/dev/wait"
-	"zebu/internal/sys/userinput"
+	"zebu/internal/text/userinput"
+	"zebu/test/harness/wait"
 	"zebu/zebutest"
 )
 

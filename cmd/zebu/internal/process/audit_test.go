@@ -19,9 +19,9 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/daemon"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/zoocfg"
+	"zebu/server/daemon"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/zoocfg"
 )
 
 // TestAuditCoversEveryPort runs a server at the level error, and reads the audit lines in its log.

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap/buffer"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // PrintError prints the error with which the process ends.

@@ -11,12 +11,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"zebu/internal/etcd/etcdflags"
-	"zebu/internal/incident"
+	"zebu/conf/etcdflags"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/logspool"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/spool"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 )
 
 // openLog returns the logger, which writes to standard error, and its level, which can be changed
@@ -73,7 +73,7 @@ func openEtcdLog(f *etcdflags.Flags) (*zap.Logger, *zap.AtomicLevel, error) {
 func newLog(
 	encoder zapcore.Encoder, w io.Writer, level zap.AtomicLevel, o ...zap.Option,
 ) *zap.Logger {
-	out := spool.New(w)
+	out := logspool.New(w)
 	log := zap.New(audit.Core{
 		Core:     zapcore.NewCore(encoder, memberIDWriter{logWriter{out}}, level),
 		Lossless: zapcore.NewCore(encoder, logWriter{zapcore.AddSync(out.Lossless())}, level),
@@ -129,7 +129,7 @@ func (w memberIDWriter) Write(line []byte) (int, error) {
 		id, _ := strconv.ParseInt(match[2], 10, 64) // the pattern has checked it
 		return fmt.Sprintf(`%s,"%sHex":"%#x"`, field, match[1], id)
 	})
-	if _, err := io.WriteString(w.WriteSyncer, incident.WithServerNames(text)); err != nil {
+	if _, err := io.WriteString(w.WriteSyncer, journal.WithServerNames(text)); err != nil {
 		return 0, err
 	}
 	return len(line), nil

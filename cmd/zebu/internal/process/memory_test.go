@@ -11,7 +11,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"zebu/internal/dev/wait"
+	"zebu/test/harness/wait"
 )
 
 // TestMemoryLimit checks that Go's memory limit follows that of the container, even when it

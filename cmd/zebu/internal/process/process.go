@@ -15,13 +15,13 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/conf"
-	"zebu/internal/daemon"
-	"zebu/internal/etcd/etcdflags"
-	"zebu/internal/etcd/etcdmember"
+	"zebu/conf/etcdflags"
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/buserror"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/interrupt"
-	"zebu/status"
+	"zebu/server/daemon"
+	"zebu/server/etcdmember"
 )
 
 // LogFlags are the values of --log-format and --log-level.

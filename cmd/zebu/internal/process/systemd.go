@@ -10,9 +10,9 @@ import (
 	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
-	"zebu/status"
 )
 
 const (

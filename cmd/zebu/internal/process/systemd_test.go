@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 )
 
 // startingMember looks for a leader, synchronises with it, and then serves.

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"zebu/internal/client"
-	"zebu/internal/preflight"
 	"zebu/internal/sys/sleep"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server/configcheck"
 )
 
 const configNode = "/zookeeper/config"
@@ -188,7 +188,7 @@ func (m *member) awaitStored(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, m.Connect.Timeout)
 	defer cancel()
 	for {
-		cfg, err := preflight.Load(m.Connect.Local)
+		cfg, err := configcheck.Load(m.Connect.Local)
 		if err == nil && cfg.Quorum.Config.Version > m.ensemble.Config.Version &&
 			cfg.Quorum.Config.Member(m.id()) != nil {
 			return

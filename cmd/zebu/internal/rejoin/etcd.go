@@ -19,11 +19,12 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
-	"zebu/internal/etcd/etcdmember"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/sleep"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/terminal"
 	"zebu/proto"
+	"zebu/server/etcdmember"
+	"zebu/storage/filenames"
 )
 
 // etcdMember is a member of 'zebu etcd'.
@@ -65,7 +66,7 @@ func Etcd(ctx context.Context, dataDir string, o Options) (err error) {
 	if self := m.Self(); self != nil {
 		r.Server = self.ID
 	}
-	r.NewConfig, r.configFile = !m.IsConfigured(), etcdmember.Dir(dataDir)
+	r.NewConfig, r.configFile = !m.IsConfigured(), filenames.MemberDir(dataDir)
 	if r.OldFiles, err = m.Empty(o.DryRun); err != nil {
 		return err
 	}

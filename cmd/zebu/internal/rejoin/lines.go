@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/client/roster"
-	"zebu/internal/preflight"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/exit"
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/sys/textfile"
 	"zebu/internal/sys/vfs"
+	"zebu/internal/text/textfile"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/server/configcheck"
 )
 
 // load reads zoo.cfg. It accepts errors in the files that the command replaces: myid and the
@@ -33,14 +33,14 @@ func (m *member) load() error {
 	for _, err := range errs {
 		var e *conf.Error
 		if !errors.As(err, &e) || cfg.DataDir == "" {
-			return preflight.Invalid(errs)
+			return configcheck.Invalid(errs)
 		}
 		isInZooCfg := e.Source.File == cfg.File &&
 			e.Key != "dynamicConfigFile" && e.Key != "standaloneEnabled"
 		switch {
 		case e.Key == "myid", e.Key == "clientPort" && q.Self() == nil && !isInZooCfg:
 		case q.DynamicFile == "" || isInZooCfg:
-			return preflight.Invalid(errs)
+			return configcheck.Invalid(errs)
 		default:
 			m.hasBadLines = true
 		}
@@ -182,7 +182,7 @@ func (m *member) checkWritable(lines *quorum.Config) error {
 	}
 	err := cmp.Or(lines.Check(), vfs.CheckDir(filepath.Dir(m.cfg.File)))
 	for _, other := range lines.Members {
-		if host := other.Addrs[0].Host; other.ID != m.id() && roster.IsWildcard(host) {
+		if host := other.Addrs[0].Host; other.ID != m.id() && memberinfo.IsWildcard(host) {
 			err = fmt.Errorf("the ensemble has no host name for server %d", other.ID)
 		}
 	}

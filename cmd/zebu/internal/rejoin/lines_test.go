@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
-	"zebu/internal/dev/must"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/must"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"zebu/conf"
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
-	"zebu/internal/recovery"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/status"
+	"zebu/quorum/recovery"
 )
 
 // clientPorts are those of the servers that have a leader.
@@ -51,10 +51,10 @@ func (m *member) openPorts(ctx context.Context, c *quorum.Config) (err error) {
 func (m *member) guessClientPort(other *quorum.Member) string {
 	host, own := other.Addrs[0].Host, &m.cfg.Client
 	inLine := func(a proto.HostPort) string {
-		return roster.Locate(a.String(), host, roster.IsLoopback(host))
+		return memberinfo.Locate(a.String(), host, memberinfo.IsLoopback(host))
 	}
 	asHere := func(a conf.HostPort) string {
-		if !a.IsSet() || roster.IsWildcard(host) || roster.IsLoopback(host) {
+		if !a.IsSet() || memberinfo.IsWildcard(host) || memberinfo.IsLoopback(host) {
 			return ""
 		}
 		return net.JoinHostPort(host, strconv.Itoa(a.Port))

@@ -9,9 +9,9 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/conf"
-	"zebu/internal/incident"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 	"zebu/quorum"
 )
@@ -61,7 +61,7 @@ func (r *report) setEnsemble(c *quorum.Config, serving quorum.Set) {
 func formatIDs(ids []proto.ServerID) string {
 	var names []string
 	for _, id := range ids {
-		names = append(names, incident.ServerName(id))
+		names = append(names, journal.ServerName(id))
 	}
 	return strings.Join(names, " ")
 }

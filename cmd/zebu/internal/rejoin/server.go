@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"zebu/conf"
-	"zebu/internal/data/survivor"
+	"zebu/storage/repair"
 )
 
 // stopTimeout is how long a server may take to stop before it is killed.
@@ -27,7 +27,7 @@ func runServer(
 	if err != nil {
 		return nil, nil, err
 	}
-	owner, err := survivor.Owner(cfg.DataDir)
+	owner, err := repair.Owner(cfg.DataDir)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"zebu/conf"
-	"zebu/internal/data/inuse"
-	"zebu/internal/data/survivor"
-	"zebu/internal/preflight"
-	"zebu/internal/recovery"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/quorum/recovery"
+	"zebu/server/configcheck"
+	"zebu/storage/inuse"
+	"zebu/storage/repair"
 )
 
 // member is a server with a zoo.cfg.
@@ -77,7 +77,7 @@ func (m *member) addRunning(ctx context.Context, running error) error {
 }
 
 func (m *member) rejoinStopped(ctx context.Context) (err error) {
-	if _, err := survivor.Empty(m.cfg, survivor.EmptyOptions{DryRun: true}); err != nil {
+	if _, err := repair.Empty(m.cfg, repair.EmptyOptions{DryRun: true}); err != nil {
 		return err
 	}
 	if err := m.findEnsemble(ctx); err != nil {
@@ -87,7 +87,7 @@ func (m *member) rejoinStopped(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	o := survivor.EmptyOptions{DryRun: m.DryRun, WriteID: m.lacksID}
+	o := repair.EmptyOptions{DryRun: m.DryRun, WriteID: m.lacksID}
 	m.report.NewConfig = m.needsLines(lines)
 	if m.report.NewConfig {
 		if err := m.checkWritable(lines); err != nil {
@@ -98,12 +98,12 @@ func (m *member) rejoinStopped(ctx context.Context) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	m.report.DirsOfRoot = survivor.NewDirsOfRoot(m.cfg)
-	if m.report.OldFiles, err = survivor.Empty(m.cfg, o); err != nil {
+	m.report.DirsOfRoot = repair.NewDirsOfRoot(m.cfg)
+	if m.report.OldFiles, err = repair.Empty(m.cfg, o); err != nil {
 		return err
 	}
 	if !m.DryRun {
-		if m.cfg, err = preflight.Load(m.Connect.Local); err != nil {
+		if m.cfg, err = configcheck.Load(m.Connect.Local); err != nil {
 			return fmt.Errorf("this server has been wiped, but cannot start: %w", err)
 		}
 	}
@@ -128,7 +128,7 @@ func (m *member) findEnsemble(ctx context.Context) error {
 		if len(cfg.Quorum.Config.Members) == 1 {
 			return errors.New("its configuration names no other server")
 		}
-		m.ensemble, byElection = survivor.FindByElection(ctx, &cfg)
+		m.ensemble, byElection = repair.FindByElection(ctx, &cfg)
 		if byElection == nil {
 			byElection = m.ensemble.CheckRejoin(m.id())
 		}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/ui"
-	"zebu/sim"
+	"zebu/internal/text/ui"
+	"zebu/lab/sim"
 )
 
 // worstSeeds is how many seeds are listed for each reason.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"zebu/internal/sys/ui"
-	"zebu/sim"
+	"zebu/internal/text/ui"
+	"zebu/lab/sim"
 )
 
 func TestReportListsTheWorstSeedsFirst(t *testing.T) {

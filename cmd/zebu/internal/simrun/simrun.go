@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/ui"
 	"zebu/internal/sys/vfs"
-	"zebu/sim"
+	"zebu/internal/text/ui"
+	"zebu/lab/sim"
 )
 
 // Options say what to do with the result of a simulation.

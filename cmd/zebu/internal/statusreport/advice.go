@@ -3,16 +3,16 @@ package statusreport
 import (
 	"slices"
 
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 )
 
 // adviseRecovery adds the steps that lead out of a quorum loss, or out of diverged histories.
 func (r *Report) adviseRecovery(add func(format string, args ...any)) {
-	var running []roster.Seen
+	var running []memberinfo.Seen
 	for _, s := range r.Servers {
-		seen := roster.Seen{Address: s.Address, ID: proto.NoServer, Remains: s.remains}
+		seen := memberinfo.Seen{Address: s.Address, ID: proto.NoServer, Remains: s.remains}
 		seen.Serves, seen.Problems = s.follows() || s.Role == status.Leader, s.warning+s.Reason
 		if s.ID != nil {
 			seen.ID = proto.ServerID(*s.ID)
@@ -24,7 +24,7 @@ func (r *Report) adviseRecovery(add func(format string, args ...any)) {
 			running = append(running, seen)
 		}
 	}
-	for _, line := range roster.Advise(running) {
+	for _, line := range memberinfo.Advise(running) {
 		add("%s", line)
 	}
 }

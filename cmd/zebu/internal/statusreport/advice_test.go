@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/client/roster"
-	"zebu/internal/recovery"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/quorum/recovery"
 )
 
-type reported = roster.RecoveryReport
+type reported = memberinfo.RecoveryReport
 
 func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
 	r := Report{Servers: []Server{
@@ -106,7 +106,7 @@ func member(id proto.ServerID, role status.Mode, r reported) Server {
 		r.VoterIDs = []proto.ServerID{1, 2, 3}
 	}
 	s := Server{Address: fmt.Sprint("zk", id), Role: role}
-	s.setRemains(roster.ParseRecoveryReport("\n" + r.Line()))
+	s.setRemains(memberinfo.ParseRecoveryReport("\n" + r.Line()))
 	return s
 }
 

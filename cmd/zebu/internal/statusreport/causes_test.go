@@ -16,13 +16,13 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/tooltest"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/internal/security/certs/ca"
-	"zebu/internal/security/certs/certstest"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/test/harness/certstest"
+	"zebu/test/harness/must"
+	"zebu/test/harness/tooltest"
 )
 
 // A cloned machine keeps its myid. Its log then blames the election port.
@@ -107,10 +107,10 @@ func TestMemberThatRequiresACertificateIsNotDown(t *testing.T) {
 		switch r.URL.Path {
 		case "/version":
 			fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
-		case "/zebu" + roster.Path:
-			list := roster.Roster{Self: 1, Summary: tooltest.Srvr(tooltest.ZebuVersion, "follower", "0x1")}
+		case "/zebu" + memberinfo.Path:
+			list := memberinfo.Roster{Self: 1, Summary: tooltest.Srvr(tooltest.ZebuVersion, "follower", "0x1")}
 			for i, addr := range []string{first.Listener.Addr().String(), strict} {
-				m := roster.Member{ID: proto.ServerID(i + 1), Host: "127.0.0.1", Quorum: i + 1}
+				m := memberinfo.Member{ID: proto.ServerID(i + 1), Host: "127.0.0.1", Quorum: i + 1}
 				m.Announced, m.Heard, m.SecureEtcd = true, true, addr
 				list.Members = append(list.Members, m)
 			}

@@ -2,7 +2,7 @@ package statusreport
 
 import (
 	"zebu/internal/client/fourletter"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 )
 
 // discoveryStatus is the status of discovery on a server.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"zebu/internal/client/fourletter"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 )
 
 // etcdStatus is the status of the etcd key space on a server. Sizes are in bytes.

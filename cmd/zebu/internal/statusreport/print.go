@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"zebu/internal/monitor/status"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/status"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 // Printer prints reports.

@@ -14,9 +14,9 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
 )
 
 // Query says which servers to ask, and how.
@@ -228,7 +228,7 @@ func (s *Server) setSummary(sum fourletter.Summary) {
 // queryLastZxid asks a server for its last zxid and its report. Only zebu answers.
 func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
 	hasLeader := s.Role != Looking && s.Role != status.ReadOnly
-	text, err := fourletter.AskWith(ctx, dial, s.Address, roster.ReportWord(hasLeader))
+	text, err := fourletter.AskWith(ctx, dial, s.Address, memberinfo.ReportWord(hasLeader))
 	var z proto.Zxid
 	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
 		return
@@ -236,7 +236,7 @@ func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
 	if !hasLeader {
 		s.setLastZxid(z)
 	}
-	s.setRemains(roster.ParseRecoveryReport(text))
+	s.setRemains(memberinfo.ParseRecoveryReport(text))
 }
 
 func (s *Server) setLastZxid(z proto.Zxid) {
@@ -245,7 +245,7 @@ func (s *Server) setLastZxid(z proto.Zxid) {
 
 // setRemains records a member's report, if it has sent one. The report has the only zxid that is
 // known of a member with a damaged history, or without a client port.
-func (s *Server) setRemains(r *roster.RecoveryReport) {
+func (s *Server) setRemains(r *memberinfo.RecoveryReport) {
 	s.remains = r
 	if r != nil && r.Standing != "" {
 		s.ID = new(int64(r.ID))

@@ -12,7 +12,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/timeline"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 )
 
 func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
@@ -20,7 +20,7 @@ func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
 		switch r.URL.Path {
 		case "/version":
 			fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
-		case incident.Path:
+		case journal.Path:
 			fmt.Fprintf(w, `{"server":1,"now":%q}`, time.Now().Format(time.RFC3339))
 		case "/zebu/addresses", "/v3/cluster/member/list":
 			w.WriteHeader(http.StatusForbidden)
@@ -38,7 +38,7 @@ func TestEtcdPortThatWithholdsItsMembers(t *testing.T) {
 	assert.Equal(t, Unknown, r.Servers[0].Role)
 	assert.False(t, r.Healthy)
 	assert.Contains(t, r.Problems[0], "--etcd-user")
-	events := timeline.Collect(t.Context(), timeline.Members(target, q.Members), incident.Query{})
+	events := timeline.Collect(t.Context(), timeline.Members(target, q.Members), journal.Query{})
 	require.Len(t, events.Asked, 1)
 	require.Len(t, events.Missing, 1)
 	assert.Contains(t, events.Missing[0].Reason, "--etcd-user")

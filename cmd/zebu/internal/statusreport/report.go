@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"zebu/internal/client/fourletter"
-	"zebu/internal/client/roster"
-	"zebu/internal/data/datadir"
+	"zebu/internal/monitor/memberinfo"
+	"zebu/internal/monitor/status"
 	"zebu/proto"
-	"zebu/status"
+	"zebu/storage/datadir"
 )
 
 // Roles of a server that does not serve clients, in addition to the modes that servers report.
@@ -59,11 +59,11 @@ type Server struct {
 	Discovery *discoveryStatus `json:"discovery,omitempty"` // absent if discovery is disabled
 	TLS       *tlsStatus       `json:"tls,omitempty"`       // absent if no certificate is known
 
-	LastZxid proto.Zxid             `json:"-"` // Zxid as a number
-	warning  string                 // problem that the server reports about itself, or ""
-	remains  *roster.RecoveryReport // nil if it has sent no report
-	foreign  bool                   // the user has asked only about another server, the local one
-	mayBeUp  bool                   // it does not answer, but that does not show that it is down
+	LastZxid proto.Zxid                 `json:"-"` // Zxid as a number
+	warning  string                     // problem that the server reports about itself, or ""
+	remains  *memberinfo.RecoveryReport // nil if it has sent no report
+	foreign  bool                       // the user has asked only about another server, the local one
+	mayBeUp  bool                       // it does not answer, but that does not show that it is down
 
 	// The answers to the four-letter words srvr, mntr and conf, or nil.
 	Summary *fourletter.Summary `json:"-"`

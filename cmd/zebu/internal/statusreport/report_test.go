@@ -11,8 +11,8 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
-	"zebu/internal/data/datadir"
-	"zebu/internal/dev/tooltest"
+	"zebu/storage/datadir"
+	"zebu/test/harness/tooltest"
 )
 
 // report returns the printed report about the servers, and whether they are healthy.

@@ -13,7 +13,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/security/certs"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/ui"
 )
 
 // expiryWarningDays is how long before a certificate expires 'zebu status' prints a warning.

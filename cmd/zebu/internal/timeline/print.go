@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 // TimeLayout is the format of times, in UTC.

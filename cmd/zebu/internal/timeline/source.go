@@ -13,16 +13,15 @@ import (
 	"strings"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/etcd/etcdmember"
-	"zebu/internal/files"
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 // Source has the events of one server.
 type Source struct {
 	Name string
-	Ask  func(context.Context, incident.Query) (incident.Answer, error)
+	Ask  func(context.Context, journal.Query) (journal.Answer, error)
 }
 
 // maxAnswer is more than the size of all events that a server keeps, in bytes.
@@ -32,12 +31,12 @@ const maxAnswer = 256 << 20
 // be further members, a last source fails with the reason.
 func Members(t *connect.Target, members []connect.Member) (all []Source) {
 	for _, m := range connect.SkipSilent(members) {
-		ask := func(ctx context.Context, q incident.Query) (incident.Answer, error) {
+		ask := func(ctx context.Context, q journal.Query) (journal.Answer, error) {
 			if url := m.AdminURL(); url != "" {
 				return get(ctx, t, url, q)
 			}
 			if m.Etcd == "" {
-				return incident.Answer{}, errors.New(m.NoAdmin)
+				return journal.Answer{}, errors.New(m.NoAdmin)
 			}
 			a, err := get(ctx, t, m.Etcd, q)
 			if errors.Is(err, errNoRoute) && m.Client != "" {
@@ -48,8 +47,8 @@ func Members(t *connect.Target, members []connect.Member) (all []Source) {
 		all = append(all, Source{m.Name(), ask})
 	}
 	if why := connect.WhyNoOthers(members); why != "" {
-		fail := func(context.Context, incident.Query) (incident.Answer, error) {
-			return incident.Answer{}, errors.New(why)
+		fail := func(context.Context, journal.Query) (journal.Answer, error) {
+			return journal.Answer{}, errors.New(why)
 		}
 		all = append(all, Source{"any other member", fail})
 	}
@@ -59,11 +58,11 @@ func Members(t *connect.Target, members []connect.Member) (all []Source) {
 var errNoRoute = errors.New("it records no events: it is Apache ZooKeeper, etcd or an earlier zebu")
 
 func get(
-	ctx context.Context, t *connect.Target, url string, q incident.Query,
-) (a incident.Answer, err error) {
+	ctx context.Context, t *connect.Target, url string, q journal.Query,
+) (a journal.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	resp, err := t.Get(ctx, url+incident.Path+"?"+q.Encode())
+	resp, err := t.Get(ctx, url+journal.Path+"?"+q.Encode())
 	if err != nil {
 		return a, fmt.Errorf("%s: %s", url, connect.FailureReason(err, t.Timeout))
 	}
@@ -87,14 +86,14 @@ func get(
 
 // Dir returns the source for a data directory. Its server may be running.
 func Dir(dir string) Source {
-	ask := func(_ context.Context, q incident.Query) (a incident.Answer, err error) {
-		lastStart := incident.Query{Kinds: []incident.Kind{incident.Start}, Limit: 1}
+	ask := func(_ context.Context, q journal.Query) (a journal.Answer, err error) {
+		lastStart := journal.Query{Kinds: []journal.Kind{journal.Start}, Limit: 1}
 		starts, err := readDir(dir, lastStart)
 		if err != nil {
 			return a, err
 		}
 		if len(starts) > 0 {
-			id, _ := strconv.ParseInt(starts[0].Facts[incident.ServerFact], 10, 64)
+			id, _ := strconv.ParseInt(starts[0].Facts[journal.ServerFact], 10, 64)
 			a.Server = proto.ServerID(id)
 		}
 		a.Events, err = readDir(dir, q)
@@ -104,15 +103,15 @@ func Dir(dir string) Source {
 }
 
 // readDir accepts a dataDir, its version-2, and the --data-dir of 'zebu etcd'.
-func readDir(dir string, q incident.Query) (found []incident.Event, err error) {
-	places := []string{dir, etcdmember.Dir(dir)}
-	if filepath.Base(dir) == files.Version {
+func readDir(dir string, q journal.Query) (found []journal.Event, err error) {
+	places := []string{dir, filenames.MemberDir(dir)}
+	if filepath.Base(dir) == filenames.Version {
 		places = append(places, filepath.Join(dir, ".."))
 	}
 	for _, place := range places {
-		if found, err = incident.ReadFile(place, q); !errors.Is(err, fs.ErrNotExist) {
+		if found, err = journal.ReadFile(place, q); !errors.Is(err, fs.ErrNotExist) {
 			return found, err
 		}
 	}
-	return nil, errors.New("it has no file " + incident.FileName)
+	return nil, errors.New("it has no file " + journal.FileName)
 }

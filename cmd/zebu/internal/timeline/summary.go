@@ -5,38 +5,38 @@ import (
 	"slices"
 	"strconv"
 
-	"zebu/internal/incident"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 )
 
 // Search removes the entries that do not mention a text, and notes what it could not search.
 func (t *Timeline) Search(text string) {
-	t.Notes = append(t.Notes, incident.SearchGaps(t.answers, text)...)
-	isOther := func(e incident.Entry) bool { return !e.Mentions(text) }
+	t.Notes = append(t.Notes, journal.SearchGaps(t.answers, text)...)
+	isOther := func(e journal.Entry) bool { return !e.Mentions(text) }
 	t.Entries = slices.DeleteFunc(t.Entries, isOther)
 }
 
 // Summary is the result of 'zebu events --summary'.
 type Summary struct {
 	timeline  *Timeline
-	incidents []incident.Incident
+	incidents []journal.Incident
 }
 
 // Summarize returns the latest incidents that mention a text. The limit 0 keeps all. With kinds, an
 // incident also needs an entry of one of them.
-func (t *Timeline) Summarize(text string, limit int, kinds ...incident.Kind) *Summary {
-	t.Notes = append(t.Notes, incident.SearchGaps(t.answers, text, kinds...)...)
-	hasKind := func(e incident.Entry) bool { return kinds == nil || slices.Contains(kinds, e.Kind) }
-	isOther := func(inc incident.Incident) bool {
+func (t *Timeline) Summarize(text string, limit int, kinds ...journal.Kind) *Summary {
+	t.Notes = append(t.Notes, journal.SearchGaps(t.answers, text, kinds...)...)
+	hasKind := func(e journal.Entry) bool { return kinds == nil || slices.Contains(kinds, e.Kind) }
+	isOther := func(inc journal.Incident) bool {
 		return !inc.Mentions(text) || !slices.ContainsFunc(inc.Entries, hasKind)
 	}
-	all := slices.DeleteFunc(incident.Incidents(t.Entries), isOther)
-	latest := incident.Last(all, limit)
+	all := slices.DeleteFunc(journal.Incidents(t.Entries), isOther)
+	latest := journal.Last(all, limit)
 	if n := len(all) - len(latest); n > 0 {
 		t.Notes = append(t.Notes,
-			"not shown: "+incident.Count(n, "earlier incident")+"; --limit 0 shows all")
+			"not shown: "+journal.Count(n, "earlier incident")+"; --limit 0 shows all")
 	}
 	return &Summary{t, latest}
 }
@@ -55,7 +55,7 @@ func (s *Summary) WriteJSON(w io.Writer) error {
 func (s *Summary) WriteText(w io.Writer) error {
 	table := ui.NewTable("TIME", "LASTED", "EVENTS", "INCIDENT")
 	for _, inc := range s.incidents {
-		lasted := incident.Span(proto.Millis(inc.Until.Sub(inc.From).Milliseconds()))
+		lasted := journal.Span(proto.Millis(inc.Until.Sub(inc.From).Milliseconds()))
 		from := inc.From.UTC().Format(TimeLayout)
 		table.Add(from, lasted, strconv.Itoa(len(inc.Entries)), inc.Summary)
 	}

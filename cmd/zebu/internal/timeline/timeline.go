@@ -13,19 +13,19 @@ import (
 	"sync"
 	"time"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
 // Timeline is the result of 'zebu events'. Scripts read it as JSON.
 type Timeline struct {
-	Entries []incident.Entry `json:"events"`
-	Asked   []string         `json:"asked"` // the sources that have answered
-	Missing []Missing        `json:"notAsked"`
+	Entries []journal.Entry `json:"events"`
+	Asked   []string        `json:"asked"` // the sources that have answered
+	Missing []Missing       `json:"notAsked"`
 	// Notes say what else is missing, and which times are doubtful.
 	Notes []string `json:"notes"`
 
-	answers []incident.Answer
+	answers []journal.Answer
 }
 
 // Missing is a source that has not answered.
@@ -42,16 +42,16 @@ const (
 )
 
 // Collect asks all sources at the same time, and merges their answers.
-func Collect(ctx context.Context, sources []Source, q incident.Query) *Timeline {
+func Collect(ctx context.Context, sources []Source, q journal.Query) *Timeline {
 	t, answered := ask(ctx, sources, q)
 	t.nameClients(ctx, answered)
 	return t
 }
 
 // ask also returns the sources that have answered.
-func ask(ctx context.Context, sources []Source, q incident.Query) (*Timeline, []Source) {
+func ask(ctx context.Context, sources []Source, q journal.Query) (*Timeline, []Source) {
 	type result struct {
-		incident.Answer
+		journal.Answer
 		err  error
 		skew time.Duration
 	}
@@ -69,11 +69,11 @@ func ask(ctx context.Context, sources []Source, q incident.Query) (*Timeline, []
 	group.Wait()
 
 	t := &Timeline{Asked: []string{}, Missing: []Missing{}, Notes: []string{}}
-	var answers []incident.Answer
+	var answers []journal.Answer
 	var answered []Source
 	for i, r := range results {
 		name := sources[i].Name
-		isSame := func(a incident.Answer) bool { return a.Server == r.Server && a.Server != 0 }
+		isSame := func(a journal.Answer) bool { return a.Server == r.Server && a.Server != 0 }
 		switch {
 		case r.err != nil:
 			t.Missing = append(t.Missing, Missing{name, r.err.Error()})
@@ -83,7 +83,7 @@ func ask(ctx context.Context, sources []Source, q incident.Query) (*Timeline, []
 			t.addNotes(name, r.Withheld, r.skew)
 		}
 	}
-	t.Entries, t.answers = incident.Merge(answers), answers
+	t.Entries, t.answers = journal.Merge(answers), answers
 	return t, answered
 }
 
@@ -96,7 +96,7 @@ func (t *Timeline) addNotes(name string, withheld []string, skew time.Duration) 
 		if skew < 0 {
 			direction = "behind"
 		}
-		by := incident.Span(proto.Millis(skew.Abs().Milliseconds()))
+		by := journal.Span(proto.Millis(skew.Abs().Milliseconds()))
 		t.Notes = append(t.Notes, fmt.Sprintf("the clock of %s is %s %s this host's, and so are "+
 			"its timestamps", name, by, direction))
 	}
@@ -105,11 +105,11 @@ func (t *Timeline) addNotes(name string, withheld []string, skew time.Duration) 
 // nameClients adds the clients to expiries that lack them. A leader does not know who has asked
 // another member for a lease, and a member that has restarted has its clients only in its file.
 func (t *Timeline) nameClients(ctx context.Context, sources []Source) {
-	q := incident.Query{Kinds: []incident.Kind{incident.Session, incident.Lease}}
-	var unnamed []*incident.Entry
+	q := journal.Query{Kinds: []journal.Kind{journal.Session, journal.Lease}}
+	var unnamed []*journal.Entry
 	for i := range t.Entries {
 		e := &t.Entries[i]
-		isExpiry := e.Kind == incident.SessionExpired || e.Kind == incident.LeaseExpired
+		isExpiry := e.Kind == journal.SessionExpired || e.Kind == journal.LeaseExpired
 		if isExpiry && e.Session != "" && e.Client == "" {
 			unnamed, q.Sessions = append(unnamed, e), append(q.Sessions, e.Session)
 		}
@@ -117,14 +117,14 @@ func (t *Timeline) nameClients(ctx context.Context, sources []Source) {
 	if len(unnamed) == 0 {
 		return
 	}
-	q.Sessions = incident.Last(q.Sessions, maxLookups)
+	q.Sessions = journal.Last(q.Sessions, maxLookups)
 	known, _ := ask(ctx, sources, q)
-	for _, e := range incident.Last(unnamed, maxLookups) {
+	for _, e := range journal.Last(unnamed, maxLookups) {
 		for _, k := range slices.Backward(known.Entries) {
 			// Clients may choose the id of a lease, and use it again.
 			if k.Session == e.Session && k.Etcd == e.Etcd && k.Time.Before(e.Time) {
 				e.Client, e.Users = k.Client, k.Users
-				e.Text += "; its client was " + incident.Who(k.Client, k.Users)
+				e.Text += "; its client was " + journal.Who(k.Client, k.Users)
 				break
 			}
 		}
@@ -134,17 +134,17 @@ func (t *Timeline) nameClients(ctx context.Context, sources []Source) {
 // KeepLatest removes all but the latest entries of each kind, so that a flood of one kind hides no
 // others. The limit 0 keeps all.
 func (t *Timeline) KeepLatest(limit int) {
-	left := map[incident.Kind]int{}
+	left := map[journal.Kind]int{}
 	for _, e := range t.Entries {
 		left[e.Kind]++
 	}
-	for _, kind := range incident.Kinds() {
+	for _, kind := range journal.Kinds() {
 		if n := left[kind] - limit; limit > 0 && n > 0 {
 			t.Notes = append(t.Notes, fmt.Sprintf("not shown: %s of kind %s; --limit 0 shows all",
-				incident.Count(n, "earlier event"), kind))
+				journal.Count(n, "earlier event"), kind))
 		}
 	}
-	t.Entries = slices.DeleteFunc(t.Entries, func(e incident.Entry) bool {
+	t.Entries = slices.DeleteFunc(t.Entries, func(e journal.Entry) bool {
 		left[e.Kind]--
 		return limit > 0 && left[e.Kind] >= limit
 	})

@@ -11,17 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"zebu/internal/incident"
+	"zebu/internal/monitor/journal"
 	"zebu/proto"
 )
 
 // member returns a source with a clock that is ahead by skew.
-func member(name string, id proto.ServerID, skew time.Duration, all ...incident.Event) Source {
-	j := incident.NewJournal(zap.NewNop())
+func member(name string, id proto.ServerID, skew time.Duration, all ...journal.Event) Source {
+	j := journal.NewJournal(zap.NewNop())
 	for _, in := range all {
 		j.Record(in)
 	}
-	return Source{name, func(_ context.Context, q incident.Query) (incident.Answer, error) {
+	return Source{name, func(_ context.Context, q journal.Query) (journal.Answer, error) {
 		a := j.Answer(id, q, nil, errors.New("no root"))
 		a.Now = a.Now.Add(skew)
 		return a, nil
@@ -32,18 +32,18 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	sources := []Source{
 		member("one", 1, 0,
-			incident.Event{Time: at(2), Kind: incident.SessionExpired, Session: "0x2", Text: "gone"},
-			incident.Event{Time: at(3), Kind: incident.SlowRequest, Text: "first"},
-			incident.Event{Time: at(5), Kind: incident.SlowRequest, Text: "a\nb"}),
-		member("one again", 1, 0, incident.Event{Kind: incident.Link}),
+			journal.Event{Time: at(2), Kind: journal.SessionExpired, Session: "0x2", Text: "gone"},
+			journal.Event{Time: at(3), Kind: journal.SlowRequest, Text: "first"},
+			journal.Event{Time: at(5), Kind: journal.SlowRequest, Text: "a\nb"}),
+		member("one again", 1, 0, journal.Event{Kind: journal.Link}),
 		member("two", 2, -time.Hour,
-			incident.Event{Time: at(1), Kind: incident.Session, Session: "0x2", Client: "c:1"},
-			incident.Event{Time: at(4), Kind: incident.Limit, Etcd: true}),
-		{"three", func(context.Context, incident.Query) (a incident.Answer, err error) {
+			journal.Event{Time: at(1), Kind: journal.Session, Session: "0x2", Client: "c:1"},
+			journal.Event{Time: at(4), Kind: journal.Limit, Etcd: true}),
+		{"three", func(context.Context, journal.Query) (a journal.Answer, err error) {
 			return a, errors.New("down\x1b")
 		}},
 	}
-	line := Collect(t.Context(), sources, incident.Query{})
+	line := Collect(t.Context(), sources, journal.Query{})
 	line.KeepLatest(1)
 	var out strings.Builder
 	require.NoError(t, errors.Join(line.WriteText(&out), line.Err()))
@@ -56,28 +56,28 @@ func TestTimelineSaysWhatItLacks(t *testing.T) {
 # not shown: 1 earlier event of kind slow-request; --limit 0 shows all
 `
 	assert.Equal(t, want, out.String())
-	assert.Error(t, Collect(t.Context(), sources[3:], incident.Query{}).Err(),
+	assert.Error(t, Collect(t.Context(), sources[3:], journal.Query{}).Err(),
 		"no error without an answer")
 }
 
 func TestLeaseWithTheSameIDHasItsOwnClient(t *testing.T) {
-	record := func(at int64, kind incident.Kind, client string) incident.Event {
-		return incident.Event{Time: time.Unix(at, 0), Kind: kind, Session: "0x7", Client: client}
+	record := func(at int64, kind journal.Kind, client string) journal.Event {
+		return journal.Event{Time: time.Unix(at, 0), Kind: kind, Session: "0x7", Client: client}
 	}
-	source := member("one", 1, 0, record(1, incident.Lease, "first:1"),
-		record(9, incident.LeaseExpired, ""), record(10, incident.Lease, "second:1"))
-	all := Collect(t.Context(), []Source{source}, incident.Query{}).Entries
+	source := member("one", 1, 0, record(1, journal.Lease, "first:1"),
+		record(9, journal.LeaseExpired, ""), record(10, journal.Lease, "second:1"))
+	all := Collect(t.Context(), []Source{source}, journal.Query{}).Entries
 	require.Len(t, all, 1)
 	assert.Equal(t, "first:1", all[0].Client)
 }
 
 func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
-	slow := func(at int64, text string) incident.Event {
-		return incident.Event{Time: time.Unix(at, 0), Kind: incident.SlowRequest, Text: text}
+	slow := func(at int64, text string) journal.Event {
+		return journal.Event{Time: time.Unix(at, 0), Kind: journal.SlowRequest, Text: text}
 	}
 	source := member("one", 1, 0, slow(0, "/a"), slow(60, "/a"), slow(62, "/b"), slow(200, "/b"))
 	var out strings.Builder
-	err := Collect(t.Context(), []Source{source}, incident.Query{}).Summarize("/A", 1).WriteText(&out)
+	err := Collect(t.Context(), []Source{source}, journal.Query{}).Summarize("/A", 1).WriteText(&out)
 	const want = `TIME                      LASTED  EVENTS  INCIDENT
 1970-01-01T00:01:00.000Z  2.0 s   2       2 requests were slow
 # not shown: 1 earlier incident; --limit 0 shows all
@@ -85,8 +85,8 @@ func TestSummaryHasTheIncidentsThatMentionAText(t *testing.T) {
 	if err != nil || out.String() != want {
 		t.Errorf("got the error %v and\n%s\nwant\n%s", err, &out, want)
 	}
-	all := Collect(t.Context(), []Source{source}, incident.Query{})
-	for kind, want := range map[incident.Kind]int{incident.SlowRequest: 3, incident.Start: 0} {
+	all := Collect(t.Context(), []Source{source}, journal.Query{})
+	for kind, want := range map[journal.Kind]int{journal.SlowRequest: 3, journal.Start: 0} {
 		if got := len(all.Summarize("", 0, kind).incidents); got != want {
 			t.Errorf("got %d incidents with the kind %s, want %d", got, kind, want)
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/gdamore/tcell/v2"
 	"github.com/rivo/uniseg"
 
-	"zebu/internal/sys/nodename"
-	"zebu/internal/sys/terminal"
+	"zebu/internal/text/nodename"
+	"zebu/internal/text/terminal"
 )
 
 // Styles. If NO_COLOR is set, tcell reports a screen without colours.

@@ -11,7 +11,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client/fourletter"
-	"zebu/status"
+	"zebu/internal/monitor/status"
 )
 
 // Sample is the state of the servers at one time.

@@ -14,10 +14,10 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/cmd/zebu/internal/top"
-	"zebu/internal/dev/must"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/tooltest"
+	"zebu/test/harness/must"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/tooltest"
 )
 
 // startForKeys starts a server, and returns a client of its etcd API. The server hashes passwords

@@ -12,8 +12,8 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/client"
+	"zebu/internal/monitor/traffic"
 	"zebu/internal/sys/interrupt"
-	"zebu/internal/traffic"
 )
 
 // RunOnTerminal is [Run] on the terminal of this process. It also ends on a signal.

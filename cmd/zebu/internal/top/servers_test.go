@@ -15,7 +15,7 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 )
 
 func TestTrafficDoesNotWaitForTheSearch(t *testing.T) {

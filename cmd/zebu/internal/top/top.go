@@ -15,8 +15,8 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
+	"zebu/internal/monitor/traffic"
 	"zebu/internal/sys/sleep"
-	"zebu/internal/traffic"
 )
 
 // Options are the settings of [Run].

@@ -12,7 +12,7 @@ import (
 
 	"zebu/internal/client/connlist"
 	"zebu/internal/client/fourletter"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/gdamore/tcell/v2"
 	"github.com/rivo/uniseg"
 
+	"zebu/internal/monitor/traffic"
 	"zebu/internal/sys/sleep"
-	"zebu/internal/traffic"
 )
 
 const (

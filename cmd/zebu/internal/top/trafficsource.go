@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"zebu/cmd/zebu/internal/connect"
-	"zebu/internal/sys/terminal"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
+	"zebu/internal/text/terminal"
 	"zebu/proto"
 )
 

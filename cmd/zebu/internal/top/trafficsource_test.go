@@ -9,8 +9,8 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
-	"zebu/internal/dev/wait"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
+	"zebu/test/harness/wait"
 	"zebu/zebutest"
 )
 

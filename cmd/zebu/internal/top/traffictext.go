@@ -9,9 +9,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"zebu/internal/sys/terminal"
-	"zebu/internal/sys/ui"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
+	"zebu/internal/text/terminal"
+	"zebu/internal/text/ui"
 )
 
 // trafficList is one of the lists of a summary, as text.

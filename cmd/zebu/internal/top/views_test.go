@@ -19,12 +19,12 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/top"
 	"zebu/internal/client"
-	"zebu/internal/dev/level"
-	"zebu/internal/dev/peers"
-	"zebu/internal/dev/peertest"
-	"zebu/internal/dev/tooltest"
-	"zebu/internal/traffic"
+	"zebu/internal/monitor/traffic"
 	"zebu/proto"
+	"zebu/test/harness/level"
+	"zebu/test/harness/peers"
+	"zebu/test/harness/peertest"
+	"zebu/test/harness/tooltest"
 	"zebu/zebutest"
 )
 

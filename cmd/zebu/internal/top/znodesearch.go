@@ -9,7 +9,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 
 	"zebu/internal/client"
-	"zebu/internal/sys/nodename"
+	"zebu/internal/text/nodename"
 	"zebu/proto"
 )
 

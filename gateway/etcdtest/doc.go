@@ -1,7 +1,0 @@
-// Package etcdtest compares zebu's gateway with a real etcd server. It sends the same requests to
-// both, over gRPC and JSON. Responses, error codes, error texts and watch events must be equal. It
-// is a separate module, so that zebu does not depend on etcd's server. It is a test, and is not
-// meant for other modules.
-//
-//	go test .
-package etcdtest

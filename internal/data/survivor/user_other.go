@@ -1,7 +1,0 @@
-//go:build !unix
-
-package survivor
-
-import "io/fs"
-
-func belongsToRoot(fs.FileInfo) bool { return false }

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package preflight
-
-// writable returns nil, because this system offers no check without writing.
-func writable(string) error { return nil }

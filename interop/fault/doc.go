@@ -1,6 +1,0 @@
-// Package fault tests that acknowledged writes survive when servers are killed, suspended and
-// disconnected. Its chaos runs overlap such faults, and check what docs/reference/consistency.md
-// guarantees.
-//
-// This package only tests zebu, and is not meant for other modules.
-package fault

@@ -1,5 +1,0 @@
-// Package habits does to zebu what operators do to ZooKeeper and etcd, and compares the outcomes
-// with those of the real servers. See "Runbook tests" in ../README.md.
-//
-// This package only tests zebu, and is not meant for other modules.
-package habits

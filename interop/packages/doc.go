@@ -1,7 +1,0 @@
-// Package packages tests the results of "make packages" as their users use them.
-//
-// Only "make test-packages" runs all these tests, because they need root on Debian and install the
-// .deb on this machine. They remove it and its user afterwards.
-//
-// This package only tests zebu, and is not meant for other modules.
-package packages

@@ -1,5 +1,0 @@
-package mirror
-
-import "time"
-
-func init() { checkInterval, pageSize = 10*time.Millisecond, 3 }

@@ -1,0 +1,47 @@
+package configcheck
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"zebu/conf"
+)
+
+// Result is what 'zebu config check' has found.
+type Result struct {
+	Config *conf.Config // it has the warnings
+	Errors conf.Errors
+	certs  certReport
+}
+
+// Check checks a configuration, the files that it names, and this machine.
+func Check(o conf.Options) *Result {
+	c, errs := conf.Inspect(o)
+	warnOfAdminPassword(c)
+	WarnOfLostOptions(c)
+	tls := checkCerts(c, time.Now())
+	errs = slices.Concat(errs, fileErrors(c), tls.apply(c), machineErrors(c))
+	return &Result{Config: c, Errors: errs, certs: tls}
+}
+
+// CheckForOtherMachine checks only the configuration.
+func CheckForOtherMachine(o conf.Options) *Result {
+	c, errs := conf.Inspect(o)
+	warnOfAdminPassword(c)
+	return &Result{Config: c, Errors: slices.DeleteFunc(errs, IsMissingMyID)}
+}
+
+// Err returns the errors as one error, or nil if there are none.
+func (r *Result) Err() error {
+	if len(r.Errors) == 0 {
+		return nil
+	}
+	return Invalid(r.Errors)
+}
+
+// IsMissingMyID reports whether err says that the myid file is missing or cannot be read.
+func IsMissingMyID(err error) bool {
+	var e *conf.Error
+	return errors.As(err, &e) && e.Key == "myid" && e.Source.Kind == conf.FromDefault
+}

@@ -1,0 +1,111 @@
+package etcdmember
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/monitor/memberinfo"
+	"zebu/proto"
+	"zebu/storage/etcddir"
+	"zebu/test/harness/must"
+	"zebu/transport/peerport"
+)
+
+func TestSecondRestoreIsNoticedButACopyIsNot(t *testing.T) {
+	s := newSite(t)
+	m, same := must.Get(s.open(s.all()))(t), &etcddir.Dir{}
+	db := filepath.Join(s.dir, "member", "snap", "db")
+	restore := func(at int64) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+		require.NoError(t, os.WriteFile(db, nil, 0o600))
+		require.NoError(t, os.Chtimes(db, time.Time{}, time.Unix(at, 0)))
+	}
+	restore(100)
+	m.recordStart()
+	assert.NoError(t, m.checkEtcdData(same), "unchanged")
+	s.remove("member")
+	assert.NoError(t, m.checkEtcdData(nil), "moved away")
+	m.recordStart()
+	restore(200)
+	assert.Regexp(t, `(?s)defrag.*away: mv \S+member\S* .*away: mv \S+zebu\S* `, m.checkEtcdData(same).Error(),
+		"restored again")
+	require.NoError(t, os.Chtimes(m.path("myid"), time.Time{}, time.Unix(200, 0)))
+	assert.NoError(t, m.checkEtcdData(same), "copied")
+}
+
+func TestCopiedDirectoryOpens(t *testing.T) {
+	written := time.Unix(100, 5)
+	for name, copied := range map[string]time.Time{
+		"cp -a, rsync -a": written,
+		"cp -r, rsync -r": time.Unix(200, 0),
+		"tar":             time.Unix(100, 0),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m, same := must.Get(s.open(s.all()))(t), &etcddir.Dir{}
+			db := filepath.Join(s.dir, "member", "snap", "db")
+			setTimes := func(ofDB, ofMyID time.Time) {
+				require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+				require.NoError(t, os.WriteFile(db, nil, 0o600))
+				require.NoError(t, os.Chtimes(db, time.Time{}, ofDB))
+				require.NoError(t, os.Chtimes(m.path("myid"), time.Time{}, ofMyID))
+			}
+			setTimes(written, written)
+			m.recordStart()
+			setTimes(time.Unix(100, 0), written)
+			assert.NoError(t, m.checkEtcdData(same), "only member was archived and extracted")
+			setTimes(copied, copied)
+			assert.NoError(t, m.checkEtcdData(same), "copied whole")
+			s.remove("member")
+			m.recordStart()
+			setTimes(copied, copied)
+			assert.NoError(t, m.checkEtcdData(same), "copied while member was moved away")
+			setTimes(time.Now().Add(time.Hour), copied)
+			assert.Error(t, m.checkEtcdData(same), "restored again after the copy")
+		})
+	}
+}
+
+func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		listedAs, origin        int64
+		leader, sameID, refused bool
+	}{
+		"added to another cluster":  {listedAs: 7, leader: true, refused: true},
+		"not listed there":          {leader: true},
+		"restored, before the add":  {origin: 5, leader: true, refused: true},
+		"restored for all members":  {listedAs: 1, origin: 5, refused: true},
+		"an empty member waits":     {listedAs: 1},
+		"restored with the same id": {listedAs: 7, origin: 5, leader: true, sameID: true, refused: true},
+		"a recovery that keeps it":  {listedAs: 1, origin: 5, leader: true, sameID: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			var first []string // a member that is founded alone has data
+			if c.listedAs == 0 {
+				first = append(first, s.all())
+			}
+			id := must.Get(s.open(first...))(t).ClusterID()
+			if !c.sameID {
+				id++
+			}
+			state := peerport.State{Members: s.config(proto.ServerID(c.listedAs), 9), Self: 9}
+			state.Remains = func() *memberinfo.RecoveryReport {
+				return &memberinfo.RecoveryReport{Origin: proto.Zxid(c.origin)}
+			}
+			state.HasLeader, state.Members.Version = c.leader, 0
+			s.serve(1, id, nil, state)
+			_, err := s.open(s.all(), "--initial-cluster-state=existing")
+			if c.refused {
+				assert.ErrorContains(t, err, "run: zebu rejoin --data-dir ")
+			} else {
+				assert.NoError(t, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,64 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"zebu/conf"
+	"zebu/internal/sys/vfs"
+	"zebu/storage"
+	"zebu/storage/filenames"
+	"zebu/storage/voting"
+)
+
+// OpenForStart opens the store of a starting server. It refuses directories that the configuration
+// would continue without some acknowledged writes.
+func OpenForStart(cfg *conf.Config, opt storage.Options, disk vfs.FS) (*storage.Store, error) {
+	if err := checkLogVolume(cfg, disk); err != nil {
+		return nil, err
+	}
+	store, err := storage.Open(opt)
+	if err != nil {
+		return nil, err
+	}
+	voters, err := DroppedVoters(cfg, store)
+	if err == nil && voters != "" {
+		err = fmt.Errorf("this data belongs to an ensemble with the voters %s, but the "+
+			"configuration has no other server. Restore the server lines. If the other servers "+
+			"are gone for good, or this is a copy, run: %s", voters, AcceptLossCommand(cfg))
+	}
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+// DroppedVoters returns the voters that have last written a directory, if its server would serve
+// alone without their consent. Otherwise it returns "".
+func DroppedVoters(cfg *conf.Config, store *storage.Store) (string, error) {
+	if cfg.Distributed() {
+		// A configuration with a version was committed, and with a lineage, the election waits.
+		lineage, err := voting.Lineage(store, 0)
+		if !cfg.IsAlone() || cfg.Quorum.Config.Version != 0 || lineage != "" || err != nil {
+			return "", nil //nolint:nilerr // the recovery reports a corrupt lineage
+		}
+	}
+	return voting.OtherVoters(store)
+}
+
+// checkLogVolume refuses snapshots that ZooKeeper may have continued, if their log directory does
+// not exist. It must run before the store creates that.
+func checkLogVolume(cfg *conf.Config, disk vfs.FS) error {
+	if cfg.DataLogDir == "" {
+		return nil
+	}
+	logs := filenames.Dir(cfg.DataLogDir)
+	if _, err := disk.ReadDir(logs); !errors.Is(err, fs.ErrNotExist) ||
+		!storage.MayHideLostLogs(disk, filenames.Dir(cfg.DataDir)) {
+		return nil
+	}
+	return fmt.Errorf("dataDir has snapshots, but %s does not exist, so later writes would be "+
+		"missing. Mount the volume of dataLogDir. If there are no logs, create that directory for "+
+		"the server's user", logs)
+}

@@ -1,0 +1,95 @@
+package datadir
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"zebu/conf"
+	"zebu/internal/sys/vfs"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/storage/filenames"
+	"zebu/storage/voting"
+	"zebu/test/harness/must"
+)
+
+func standaloneIn(t *testing.T) *conf.Config {
+	cfg := conf.Default()
+	cfg.DataDir, cfg.DataLogDir = t.TempDir(), t.TempDir()
+	require.NoError(t, os.Mkdir(filenames.Dir(cfg.DataDir), 0o700))
+	return cfg
+}
+
+func startError(cfg *conf.Config) error {
+	store, err := OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS)
+	if err != nil {
+		return err
+	}
+	return store.Close()
+}
+
+func TestSnapshotsNeedTheirLogVolume(t *testing.T) {
+	assert.NoError(t, startError(standaloneIn(t)), "without snapshots")
+	cfg := standaloneIn(t)
+	require.NoError(t, os.WriteFile(filepath.Join(filenames.Dir(cfg.DataDir), "snapshot.0"), nil, 0o600))
+	for range 2 { // the refusal must not create the directory
+		assert.ErrorContains(t, startError(cfg), "Mount the volume")
+	}
+	_, err := Check(cfg)
+	assert.ErrorContains(t, err, "Mount the volume")
+	require.NoError(t, os.Mkdir(filenames.Dir(cfg.DataLogDir), 0o700))
+	assert.NoError(t, startError(cfg))
+}
+
+func TestStandaloneServerRefusesAMembersData(t *testing.T) {
+	cfg := standaloneIn(t)
+	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
+	require.NoError(t, voting.Save(store, replica.Voting{LastVoters: "1 2 3"}))
+	require.NoError(t, store.Close())
+	const want = "voters 1,2,3.*Restore the server lines.*zebu recover --accept-loss"
+	assert.Regexp(t, want, startError(cfg))
+	_, err := Check(cfg)
+	assert.Regexp(t, want, err)
+}
+
+func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
+	cfg := standaloneIn(t)
+	cfg.Quorum.ServerID, cfg.Quorum.Standalone = 1, false
+	cfg.Quorum.Config = *must.Get(quorum.ParseConfig("server.1=127.0.0.1:1:2"))(t)
+	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
+	defer store.Close()
+	dropped := func(v replica.Voting) string {
+		require.NoError(t, voting.Save(store, v))
+		return must.Get(DroppedVoters(cfg, store))(t)
+	}
+	several := replica.Voting{LastVoters: "1 2 3"}
+	assert.Equal(t, "1,2,3", dropped(several))
+	assert.Empty(t, dropped(replica.Voting{LastVoters: "1 2", Lineage: `[{"voters":[1,2]}]`}))
+	cfg.Quorum.Config.Version = 7
+	assert.Empty(t, dropped(several), "after a reconfiguration")
+}
+
+func TestMembersDataStaysRefusedAfterZooKeeperHasRun(t *testing.T) {
+	cfg := standaloneIn(t)
+	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
+	require.NoError(t, errors.Join(voting.Save(store, replica.Voting{LastVoters: "1 2 3"}),
+		store.SetAcceptedEpoch(1), store.SetCurrentEpoch(1), store.Close()))
+	require.Error(t, startError(cfg))
+	for _, name := range []string{filenames.AcceptedEpoch, filenames.CurrentEpoch} {
+		require.NoError(t, os.WriteFile(filepath.Join(filenames.Dir(cfg.DataDir), name), []byte("2"), 0o600))
+	}
+	assert.ErrorContains(t, startError(cfg), "voters 1,2,3")
+}
+
+func TestNewDirectoryNeedsNoLogVolume(t *testing.T) {
+	cfg := conf.Default()
+	cfg.DataDir, cfg.DataLogDir = t.TempDir(), t.TempDir()
+	require.NoError(t, FoundEtcdCluster(cfg, zap.NewNop()))
+	assert.NoError(t, startError(cfg))
+}

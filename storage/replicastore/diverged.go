@@ -1,0 +1,83 @@
+package replicastore
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"zebu/proto"
+	"zebu/storage"
+	"zebu/storage/filenames"
+)
+
+// divergence is the evidence that a member has committed transactions which its leader lacks. That
+// happens if the ensemble was restored without it. The next Install then keeps the old files for
+// good, because these writes may be on no other server.
+type divergence struct {
+	tree bool // the members have compared their trees
+	// keys says that the leader has asked to truncate a transaction that went from the log into the
+	// keys. Only committed ones do. The member gets a snapshot then, so nothing is compared.
+	keys bool
+	// recovered says that a damaged member gives up its history for that of a recovery. Its keys
+	// may have writes that the recovered server lacks.
+	recovered bool
+}
+
+// SetGivenUp records that the member gives up its history for that of a recovery.
+func (h *History) SetGivenUp() {
+	h.diverged.recovered = h.damage != "" || len(h.unusableKeys) > 0
+}
+
+// SetDiverged records that the member's tree differs from that of other members.
+func (h *History) SetDiverged() { h.diverged.tree = true }
+
+// hasLogged reports whether z came through this server's logs, and not with a leader's snapshot.
+// If the logs cannot be listed, it assumes so, because that only keeps more files.
+func (h *History) hasLogged(z proto.Zxid) bool {
+	logs, err := h.logs()
+	if err != nil || len(logs) == 0 {
+		return err != nil
+	}
+	first, ok := filenames.Zxid(logs[0])
+	return ok && proto.Zxid(first) <= z
+}
+
+// keepDiverged prepares the files for an Install. received is nil if the keys stay.
+func (h *History) keepDiverged(received *OpenKeys) error {
+	d := h.diverged
+	h.diverged = divergence{}
+	if d == (divergence{}) {
+		return nil
+	}
+	h.lacksOnlyKeys = false // so the old logs leave the history
+	if d.tree || d.keys {
+		if err := h.Store.SetDiverged(); err != nil {
+			return err
+		}
+	}
+	if received == nil || (!d.keys && !d.recovered) {
+		return nil
+	}
+	if inUse := h.Keys.inUse; inUse != nil && !inUse.isEmpty() {
+		return h.Keys.SetDiffers(inUse, true)
+	}
+	for _, name := range h.unusableKeys {
+		if err := h.Keys.SetDiffers(&OpenKeys{Dir: h.Keys.path(name)}, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DivergedFiles returns a pattern for each directory that has files which were kept in this way.
+// Any goroutine may call it.
+func (h *History) DivergedFiles() (patterns []string) {
+	snapshots, logs := h.Store.Dirs()
+	isKept := func(name string) bool { return strings.HasPrefix(name, storage.DivergedPrefix) }
+	for _, dir := range slices.Compact([]string{snapshots, logs}) {
+		if names, _ := h.Store.FS().ReadDir(dir); slices.ContainsFunc(names, isKept) {
+			patterns = append(patterns, filepath.Join(dir, storage.DivergedPrefix+"*"))
+		}
+	}
+	return patterns
+}

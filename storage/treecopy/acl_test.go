@@ -1,0 +1,62 @@
+package treecopy_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/client"
+	"zebu/proto"
+	"zebu/storage/treecopy"
+)
+
+func anyoneMay(perms int32) []proto.ACL {
+	return []proto.ACL{{Perms: perms, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
+}
+
+func setACL(t *testing.T, c *client.Client, path string, acl []proto.ACL) {
+	t.Helper()
+	_, err := c.SetACL(t.Context(), path, acl, client.AnyVersion)
+	require.NoError(t, err)
+}
+
+func aclOf(t *testing.T, c *client.Client, path string) []proto.ACL {
+	t.Helper()
+	acl, _, err := c.ACL(t.Context(), path)
+	require.NoError(t, err)
+	return acl
+}
+
+func TestCopyProtectsNodeBeforeItWritesSecret(t *testing.T) {
+	owner := []treecopy.Auth{{Scheme: "digest", Credentials: "owner:pw"}}
+	for name, c := range map[string]struct {
+		auth   []treecopy.Auth
+		perms  int32 // of anyone, at the destination
+		copied bool
+	}{
+		"owner":        {owner, proto.PermAll, true},
+		"another user": {[]treecopy.Auth{{Scheme: "digest", Credentials: "joe:pw"}}, proto.PermAll, true},
+		"no identity":  {nil, proto.PermAll, false},
+		"no ADMIN":     {owner, proto.PermRead | proto.PermWrite, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			zk, addr := startServer(t)
+			require.NoError(t, zk.AddAuth(t.Context(), "digest", []byte("owner:pw")))
+			createNodes(t, zk, "/s=", "/s/a=secret", "/d=", "/d/a=old")
+			setACL(t, zk, "/s/a", []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "auth"}}})
+			setACL(t, zk, "/d/a", anyoneMay(c.perms))
+			o := treecopy.Options{SourceAuth: owner, DestinationAuth: c.auth}
+			_, failed := run(t, o, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
+			if !c.copied {
+				assert.Len(t, failed, 1)
+				assert.Equal(t, []string{"/d/a=old"}, tree(t, zk, "/d"))
+				assert.Equal(t, anyoneMay(c.perms), aclOf(t, zk, "/d/a"))
+				return
+			}
+			assert.Empty(t, failed)
+			assert.Equal(t, []string{"/d/a=secret"}, tree(t, zk, "/d"))
+			assert.Equal(t, aclOf(t, zk, "/s/a"), aclOf(t, zk, "/d/a"))
+		})
+	}
+}

@@ -1,0 +1,2 @@
+// Package backup tests zebu backup and zebu restore with running servers and real clients.
+package backup

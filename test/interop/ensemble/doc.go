@@ -1,0 +1,2 @@
+// Package ensemble tests ensembles of zebu and Apache ZooKeeper servers.
+package ensemble

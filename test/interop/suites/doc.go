@@ -1,0 +1,2 @@
+// Package suites runs the test suites of other projects with zebu.
+package suites
