@@ -299,7 +299,7 @@ func TestReadsThatChangeWatchesNeedExclusiveAccess(t *testing.T) {
 		proto.OpRemoveWatches: true,
 		proto.OpGetData:       false,
 	} {
-		assert.Equal(t, want, Exclusive(op), "%v", op)
+		assert.Equal(t, want, NeedsExclusiveAccess(op), "%v", op)
 	}
 }
 

@@ -282,19 +282,6 @@ func TestOnlyAnAwakeLeaderRemovesContainers(t *testing.T) {
 	assert.Len(f.t, f.log.txns, 1, "removals after a lost one")
 }
 
-func TestFormerNamesStillWork(t *testing.T) {
-	f := newFixture(t)
-	c := f.connect("a")
-	f.submit(c, 1, proto.OpExists, readOf("/"))
-	assert.True(f.t, f.r.Unsettled(), "unsettled")
-	f.want(f.sentDuring(f.r.Settle), "a: reply 1 OK 0x1")
-	f.submit(c, 2, proto.OpSetData, setDataOf("/"))
-	f.want(f.commit(), "a: reply 2 OK 0x2")
-	assert.Len(f.t, f.r.TakeFired(), 1, "fired")
-	require.NoError(f.t, f.r.Unproven())
-	assert.Empty(f.t, f.r.TakeEtcdDeliveries(), "deliveries")
-}
-
 func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")
