@@ -21,7 +21,39 @@
 //	keyspace  the goroutines that write the etcd keys and serve their watches
 //	visitor   the facts for the guard of the AdminServer
 //
-// ARCHITECTURE.md lists the goroutines, the order of the locks, and the limits of the queues.
+// ARCHITECTURE.md lists the order of the locks, and the limits of the queues.
+//
+// # Goroutines
+//
+// This package has one of each:
+//
+//	loop             plans and applies transactions
+//	log writer       appends batches to the log
+//	mark             fsyncs the end-of-history marker once per second
+//	snapshot writer  writes an image of the state
+//	space            monitors free space, grows the reserve, purges or takes a snapshot when
+//	                 space is low, and reports diverged files
+//	purge            removes old snapshots and logs
+//	traffic          records floods
+//	verifier         scrubs logs and snapshots to detect corruption early
+//	watchdog         disconnects clients while the loop is late
+//
+// Other packages of a running server add these:
+//
+//	clients    a reader per client; the audit writer; and, as needed, one that sends what is left
+//	           from a full socket buffer, large replies, most TLS output, and widely shared events
+//	transport  two per election or quorum link
+//	sock       a resolver per hostname, which caches its last known addresses
+//	keyspace   five: they write batches, measure the free space, compact, catch up watches, and
+//	           report retained copies of diverged key spaces
+//	backend    four: they merge tables, remove files and release memory, move values out of
+//	           sparse segments, and verify values
+//	gateway    two: they end the streams of a leaderless or stalled server, and close
+//	           connections whose clients stop reading
+//	etcdfile   one per snapshot that is being sent, at most four
+//	daemon     one each for certificates, etcd's membership, the memory limit and the client
+//	           ports, and one per local socket
+//	journal    the writer of its file, for which shutdown waits at most one second
 //
 // # Writes
 //
