@@ -1,5 +1,5 @@
 // Package rejoin is 'zebu rejoin'. It finds the ensemble that serves without a member, lets package
-// survivor empty that member, and adds it to the configuration if that lacks it.
+// repair empty that member, and adds it to the configuration if that lacks it.
 package rejoin
 
 import (
