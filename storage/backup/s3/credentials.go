@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -61,6 +62,33 @@ func (p *profile) read(variable, name, sectionPrefix string) error {
 	return nil
 }
 
+// errSyntax replaces the errors of the INI parser, which quote lines and therefore secrets.
+var errSyntax = errors.New("syntax error: expected lines with [PROFILE] or NAME=VALUE, " +
+	"and quotes in pairs")
+
+// comment matches the comments that the INI parser misses: after a tab, or after an empty value.
+var comment = regexp.MustCompile(`(\t[#;]| [#;] ).*`)
+
+// parseAWSFile returns the settings of an AWS config or credentials file, by section and lowercase
+// name.
+func parseAWSFile(text []byte) (map[string]map[string]string, error) {
+	file, err := ini.LoadSources(ini.LoadOptions{
+		InsensitiveKeys:          true,
+		IgnoreContinuation:       true,
+		SpaceBeforeInlineComment: true,
+		AllowNestedValues:        true,
+	}, comment.ReplaceAll(text, nil))
+	if err != nil {
+		return nil, errSyntax
+	}
+	sections := map[string]map[string]string{}
+	for _, s := range file.Sections() {
+		name := strings.Join(strings.Fields(strings.ReplaceAll(s.Name(), `"`, "")), " ")
+		sections[name] = s.KeysHash()
+	}
+	return sections, nil
+}
+
 func (p *profile) credentials(cloudRole bool) (*credentials.Credentials, error) {
 	if cloudRole {
 		return credentials.NewIAM(""), nil
@@ -77,7 +105,7 @@ func (p *profile) credentials(cloudRole bool) (*credentials.Credentials, error) 
 	if _, err := p.keys(); err == nil {
 		return credentials.New(fileKeys{}), nil
 	}
-	keys = credentials.NewFileAWSCredentials("", p.name) // for SSO and credential_process
+	keys = credentials.New(&externalKeys{credentials.FileAWSCredentials{Profile: p.name}})
 	v, err := keys.GetWithContext(nil)
 	files := strings.Join(p.files, " or ")
 	switch {
@@ -90,7 +118,7 @@ func (p *profile) credentials(cloudRole bool) (*credentials.Credentials, error) 
 			"write ~/.aws/credentials, or use --s3-cloud-role")
 	case len(p.settings) == 0:
 		return nil, fmt.Errorf("found no profile %q in %s; check AWS_PROFILE", p.name, files)
-	case err == nil, ini.IsErrDelimiterNotFound(err): // that error quotes a line
+	case err == nil:
 		err = errNoKeys
 	}
 	return nil, fmt.Errorf("profile %q in %s: %w", p.name, files, err)
@@ -121,4 +149,24 @@ func (fileKeys) Retrieve() (credentials.Value, error) { return readProfile().key
 
 func (k fileKeys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	return k.Retrieve()
+}
+
+// externalKeys is the [credentials.Provider] for SSO and credential_process. The embedded one
+// parses the files again, with the INI parser's default options, and passes its errors on.
+type externalKeys struct{ credentials.FileAWSCredentials }
+
+func (k *externalKeys) RetrieveWithCredContext(
+	c *credentials.CredContext,
+) (credentials.Value, error) {
+	v, err := k.FileAWSCredentials.RetrieveWithCredContext(c)
+	if err == nil {
+		return v, nil
+	}
+	p := readProfile()
+	for _, file := range p.files {
+		if _, loadErr := ini.Load(file); loadErr != nil {
+			err = errSyntax
+		}
+	}
+	return v, cmp.Or(p.err, err)
 }

@@ -39,15 +39,14 @@ func TestSpellingsOfACredentialsFile(t *testing.T) {
 		head + " = #a":                                  "#a",
 		head + "=;a=b:c$1%(d)s":                         ";a=b:c$1%(d)s",
 		head + " = a\\\nregion = north":                 `a\`,
-		head + " = `a\nregion = north":                  "`a",
-		head + " = `a`b":                                "`a`b",
-		head + ` = """a`:                                `"""a`,
-		head + ` = "a #b" ; comment`:                    "a #b",
+		head + " = '`a`b'":                              "`a`b",
+		head + ` = """a #b""" ; comment`:                "a #b",
+		head + " = a #b":                                "a",
 		head + " = 'a'":                                 "a",
 		head + " = a b\t# comment":                      "a b",
 		head + ": a#b \r\n":                             "a#b",
 		head + "=a\ns3 =\n  aws_secret_access_key = no": "a",
-		head + "=a\n[other]\naws_secret_access_key=`no": "a",
+		head + "=a\n[other]\naws_secret_access_key=no":  "a",
 
 		"\ufeff; x\n[ default ] # y\n  AWS_ACCESS_KEY_ID=id\n  AWS_SECRET_ACCESS_KEY=a#b": "a#b",
 	} {
@@ -55,6 +54,26 @@ func TestSpellingsOfACredentialsFile(t *testing.T) {
 		v, err := keys.GetWithContext(nil)
 		require.NoError(t, err, text)
 		assert.Equal(t, want, v.SecretAccessKey, text)
+	}
+}
+
+func TestSyntaxErrorsQuoteNoSecret(t *testing.T) {
+	clearAWSVariables(t)
+	file := filepath.Join(t.TempDir(), "credentials")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
+	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	for _, line := range []string{
+		"hidden", "=hidden", "[hidden", `"hidden=a`, "a=`hidden", `a="""hidden`,
+		"s3=\n hidden", "s3=\n =hidden", "s3=\n a=`hidden", // only minio's parser refuses these
+	} {
+		require.NoError(t, os.WriteFile(file, []byte("[default]\nregion=north\n"+line), 0o600))
+		_, err := readProfile().credentials(false)
+		require.ErrorIs(t, err, errSyntax, line)
+		assert.ErrorContains(t, err, file)
+		assert.NotContains(t, err.Error(), "hidden")
+		// The file can also break while a job runs.
+		_, err = new(externalKeys).RetrieveWithCredContext(nil)
+		require.ErrorIs(t, err, errSyntax, line)
 	}
 }
 
