@@ -66,7 +66,7 @@ func ReadProperties(file string) (map[string]string, error) {
 	parsed, errs := parseProperties(text)
 	properties := map[string]string{}
 	for _, p := range parsed {
-		properties[javaTrim(p.key)] = textfile.AsWritten(javaTrim(p.value))
+		properties[javaTrim(p.key)] = javaTrim(p.value)
 	}
 	for _, f := range errs {
 		source := Source{Kind: FromFile, File: file, Line: f.line}

@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"zebu/internal/sys/secondcopy"
-	"zebu/internal/text/textfile"
 	"zebu/proto"
 )
 
@@ -33,7 +32,7 @@ func (l *loader) readMyID() {
 			"cannot be read: "+err.Error()+": expected a readable file with this server's id")
 		return
 	}
-	if data, err = textfile.Decode(data); err != nil {
+	if data, err = decodePadded(data); err != nil {
 		l.fail(Source{Kind: FromFile, File: path, Line: 1}, "myid", "", err.Error())
 		return
 	}

@@ -14,12 +14,9 @@ const optionsSuffix = ".options"
 
 // readOptionsFile reads the file with optionsSuffix, if it exists.
 func (l *loader) readOptionsFile(path string) {
-	text, err := textfile.ReadBytes(path)
+	text, err := textfile.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
-	}
-	if err == nil {
-		text, err = textfile.Decode(text)
 	}
 	if err != nil {
 		l.refuseStart(Source{}, "", "cannot read the options in "+path+": "+err.Error())

@@ -2,7 +2,6 @@ package conf
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -16,27 +15,36 @@ import (
 // byteOrderMark is the character that Windows editors write at the start of a UTF-8 file.
 const byteOrderMark = '\uFEFF'
 
-var errZeros = errors.New("the file contains zero bytes: it is corrupt or not a text file")
+// decodePadded is [textfile.Decode] for a file at whose end a crash can have left zero bytes.
+func decodePadded(data []byte) ([]byte, error) {
+	n := len(bytes.TrimRight(data, "\x00"))
+	if n < len(data) && data[0] >= 0xfe {
+		n += n % 2 // after the mark of UTF-16, a zero can be half of the last character
+	}
+	return textfile.Decode(data[:n])
+}
 
 // propertiesText returns the text of a properties file in ISO-8859-1, as ZooKeeper reads it. It
 // also reports whether the file starts with a byte order mark. ZooKeeper does not support UTF-16.
 // In such a file, propertiesText replaces characters that are not ASCII with \u escapes.
 func propertiesText(data []byte) (_ []byte, marked bool, err error) {
-	text, err := textfile.Decode(data)
+	text, err := decodePadded(data)
 	if err != nil {
 		return nil, false, err
-	}
-	text = bytes.TrimRight(text, "\x00") // a crash can leave zero bytes at the end
-	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, false, errZeros
 	}
 	marked = bytes.HasPrefix(data, []byte(string(byteOrderMark)))
 	if marked || bytes.HasPrefix(data, text) {
 		return text, marked, nil
 	}
+	return []byte(EscapeNonASCII(string(text))), false, nil
+}
+
+// EscapeNonASCII replaces the characters in lines of a properties file that are not ASCII with \u
+// escapes.
+func EscapeNonASCII(text string) string {
 	var b strings.Builder
 	escaped := false // an odd number of backslashes precedes r
-	for _, r := range string(text) {
+	for _, r := range text {
 		if r < utf8.RuneSelf {
 			b.WriteRune(r)
 			escaped = r == '\\' && !escaped
@@ -49,7 +57,7 @@ func propertiesText(data []byte) (_ []byte, marked bool, err error) {
 		b.WriteString(escape)
 		escaped = false
 	}
-	return []byte(b.String()), false, nil
+	return b.String()
 }
 
 // escapeRune returns the \u escapes for a character.
@@ -179,15 +187,7 @@ func encodingWarning(value string) string {
 	if written == value {
 		return note
 	}
-	var escapes strings.Builder
-	for _, r := range written {
-		if r < utf8.RuneSelf {
-			escapes.WriteRune(r)
-		} else {
-			escapes.WriteString(escapeRune(r))
-		}
-	}
-	return fmt.Sprintf("%s; write %s for %q", note, escapes.String(), written)
+	return fmt.Sprintf("%s; write %s for %q", note, EscapeNonASCII(written), written)
 }
 
 func hasHighByte(s string) bool {

@@ -72,6 +72,8 @@ func TestUTF16Characters(t *testing.T) {
 func TestNoTextFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"tickTime=5\n\x00\x00clientPort=1\n": "zoo.cfg:1: the file contains zero bytes",
+		"a=1\n" + utf16le("tickTime=5")[2:]:  "it is partly UTF-16",
+		utf16le("tickTime=5")[2:]:            "UTF-16 without a byte order mark",
 		utf16le("tickTime=5")[:13]:           "zoo.cfg:1: the file is invalid UTF-16 text",
 	} {
 		_, err := loadText(t, text, Options{})
@@ -155,6 +157,9 @@ func TestSavedMyID(t *testing.T) {
 		{"7\r", 7, ""},
 		{"\uFEFF7\n", 7, ""},
 		{utf16le("7\r\n"), 7, ""},
+		{utf16le("7") + "\x00\x00\x00", 7, ""},
+		{"7\n\x00", 7, ""},
+		{utf16le("17")[2:], 0, "UTF-16"},
 		{" 7 \t\n", 7, ""},
 		{"7\u00a0\n", 7, ""},
 		{"\n7\n", 7, ""},

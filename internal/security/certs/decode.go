@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"zebu/internal/security/keystore"
 	"zebu/internal/security/pemfile"
@@ -56,9 +57,23 @@ func decode(data []byte, passwords ...string) (*contents, error) {
 		partial = cmp.Or(partial, c)
 	}
 	if partial == nil {
-		return nil, keystore.ErrPassword
+		return nil, explainPassword(keystore.ErrPassword, passwords[0])
+	}
+	for i, k := range partial.keys {
+		partial.keys[i].err = explainPassword(k.err, passwords[0])
 	}
 	return partial, nil
+}
+
+// explainPassword adds the probable cause if err says that a password beyond ASCII is wrong.
+func explainPassword(err error, password string) error {
+	isBeyondASCII := func(r rune) bool { return r > unicode.MaxASCII }
+	if !strings.ContainsFunc(password, isBeyondASCII) || !errors.Is(err, keystore.ErrPassword) {
+		return err
+	}
+	return fmt.Errorf(`%w; the password has characters that are not ASCII: write them as \u `+
+		"escapes in zoo.cfg and other properties files, which are ISO-8859-1 as in ZooKeeper, and "+
+		"in UTF-8 in a password file or a Java option", err)
 }
 
 // needsOtherPassword reports whether a store, or a key in it, could not be decrypted.
@@ -190,9 +205,13 @@ func subjectOfDER(der []byte) string {
 
 // decodePEM reads the certificates and private keys of a PEM file.
 func decodePEM(data []byte, password string) (*contents, error) {
-	blocks := pemfile.Decode(data)
+	const expected = "expected a store in PEM, PKCS#12 or JKS format"
+	blocks, err := pemfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", expected, err)
+	}
 	if blocks == nil {
-		return nil, errors.New("expected a store in PEM, PKCS#12 or JKS format")
+		return nil, errors.New(expected)
 	}
 	c, secret := &contents{}, &keystore.Password{Text: password}
 	for _, block := range blocks {

@@ -48,7 +48,8 @@ func TestPEMForms(t *testing.T) {
 		"mark":              "\ufeff" + a + b,
 		"marks":             "\ufeff" + a + "\ufeff" + b,
 		"UTF-16":            utf16LE(strings.ReplaceAll(a+b, "\n", "\r\n")),
-		"UTF-16 appended":   a + utf16LE(b),
+		"UTF-16 twice":      utf16LE(a) + utf16LE(b),
+		"invisible":         a + strings.ReplaceAll(b, "CERTIFICATE", "CERTIFICATE\u200b"),
 		"no newline":        strings.TrimSpace(a) + b,
 		"CR":                strings.ReplaceAll(a+b, "\n", "\r"),
 		"one line":          strings.ReplaceAll(a+b, "\n", " "),
@@ -62,6 +63,42 @@ func TestPEMForms(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Nil(t, notes, name)
 		assert.Equal(t, "CN=a; CN=b", subjects(trust.certs), name)
+	}
+}
+
+func TestPEMInTwoEncodings(t *testing.T) {
+	a := string(certstest.Authority(t, "a").CertPEM())
+	a += strings.Repeat("\n", len(a)%2) // so that it is also valid UTF-16
+	for name, text := range map[string]string{
+		"UTF-16 last":      a + utf16LE(a),
+		"UTF-16 first":     utf16LE(a) + a,
+		"both byte orders": utf16LE(a) + "\xfe\xff\x00" + utf16LE(a)[2:2*len(a)+1],
+		"no mark":          utf16LE(a)[2:],
+	} {
+		o := Options{TrustStore: Store{Location: write(t, "trust.pem", []byte(text))}}
+		_, _, err := o.readTrust()
+		require.Error(t, err, name)
+		assert.Regexp(t, `trust\.pem: .*UTF-16`, err.Error(), name)
+	}
+}
+
+func TestPasswordInAnotherEncoding(t *testing.T) {
+	pair := certstest.Member(t, certstest.Authority(t, "root"), "zk1")
+	p12, err := pkcs12.Modern.Encode(pair.Key, pair.Cert, nil, "hiddän")
+	require.NoError(t, err)
+	file := write(t, "p12", p12)
+	for store, want := range map[Store]string{
+		{Password: "hiddÃ¤n"}: `not ASCII: write them as \\u escapes`, // UTF-8 in zoo.cfg
+		{Password: "hidden"}:  "the password is wrong, or the file is corrupt$",
+		{PasswordPath: write(t, "latin", []byte("hidd\xe4n"))}: "in UTF-8 in a password file",
+		{PasswordPath: write(t, "wide", []byte("h\x00i\x00"))}: "wide: .*UTF-16",
+	} {
+		store.Location = file
+		o := Options{KeyStore: store}
+		_, _, err := o.readKeys()
+		require.Error(t, err, want)
+		assert.Regexp(t, want, err.Error())
+		assert.NotContains(t, err.Error(), "hidd")
 	}
 }
 
@@ -178,7 +215,6 @@ func TestPasswordForms(t *testing.T) {
 		"-srckeystore", write(t, "p12", encode(t, pkcs12.Modern, pair)), "-srcstorepass", "changeit",
 		"-destkeystore", store, "-deststoretype", "JKS", "-deststorepass", password, "-destkeypass", password)
 	checkKeyStore(t, Store{Location: store, Password: password}, pair)
-	checkKeyStore(t, Store{Location: store, Password: "pÃ¤sswÃ¶rdâ\u0082¬"}, pair) // UTF-8 in zoo.cfg
 	for _, text := range []string{password + "\n", "\ufeff" + password + "\r\n", "\xff\xfep\x00\xe4\x00s\x00s\x00w\x00\xf6\x00r\x00d\x00\xac\x20\r\x00\n\x00"} {
 		checkKeyStore(t, Store{Location: store, PasswordPath: write(t, "password", []byte(text))}, pair)
 	}

@@ -37,13 +37,17 @@ func (s *Store) files(trust bool) (first, second string) {
 // passwords returns what the password of a store can stand for. See [textfile.Passwords].
 func (s *Store) passwords() ([]string, error) {
 	if s.PasswordPath == "" {
-		return textfile.Readings(s.Password), nil
+		return []string{s.Password}, nil
 	}
 	text, err := readFile(s.PasswordPath)
 	if err != nil {
 		return nil, err
 	}
-	return textfile.Passwords(text), nil
+	passwords, err := textfile.Passwords(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.PasswordPath, err)
+	}
+	return passwords, nil
 }
 
 // checkType returns an error if the type is unknown or cannot be read.

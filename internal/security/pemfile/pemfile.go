@@ -6,10 +6,13 @@
 package pemfile
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"zebu/internal/text/textfile"
 )
@@ -35,10 +38,21 @@ func IsDER(data []byte) bool {
 	return data[1] >= longLength || int(data[1]) == len(data)-2
 }
 
-// Decode returns the blocks of a file in any encoding. Lines that begin with # are comments.
-func Decode(data []byte) []Block {
+// Decode returns the blocks of a text file. Lines that begin with # are comments.
+func Decode(data []byte) ([]Block, error) {
+	decoded, err := textfile.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	// What follows UTF-16 in another encoding is decoded without an error, but to other characters.
+	begin, withoutZeros := []byte("-BEGIN"), bytes.ReplaceAll(data, []byte{0}, nil)
+	if bytes.Count(withoutZeros, begin) > bytes.Count(decoded, begin) {
+		return nil, errors.New("the file joins UTF-16 and another encoding: save each part as UTF-8")
+	}
+	// Joined files have further byte order marks, and pasted text has invisible characters.
+	decoded = slices.DeleteFunc(decoded, func(c byte) bool { return c >= utf8.RuneSelf })
 	var b strings.Builder
-	for _, line := range textfile.Lines(textfile.ASCII(data)) {
+	for _, line := range textfile.Lines(decoded) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			b.WriteString(line + "\n")
 		}
@@ -59,7 +73,7 @@ func Decode(data []byte) []Block {
 		}
 		blocks = append(blocks, block)
 	}
-	return blocks
+	return blocks, nil
 }
 
 // decode reads what stands between the boundaries.

@@ -53,7 +53,10 @@ func readAll(r io.Reader) ([]byte, error) {
 func parse(data []byte) (lists []*List, err error) {
 	blocks := []pemfile.Block{{Bytes: data}}
 	if !pemfile.IsDER(data) {
-		blocks = pemfile.Decode(data)
+		blocks, err = pemfile.Decode(data)
+		if err != nil {
+			return nil, fmt.Errorf("expected a revocation list in DER or PEM: %w", err)
+		}
 	}
 	for _, block := range blocks {
 		if block.Type == "CERTIFICATE" {

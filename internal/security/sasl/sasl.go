@@ -12,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"golang.org/x/text/encoding/charmap"
 )
 
 // Names are the names that a server uses in a handshake. The service and the server name make up
@@ -69,23 +71,17 @@ func (x *exchange) response(prefix string) string {
 // hashInput returns the bytes of s that are hashed. They are ISO 8859-1 if all characters exist
 // there, otherwise UTF-8 (RFC 2831, 2.1.2.1).
 func hashInput(s string) []byte {
-	latin := make([]byte, 0, len(s))
-	for _, r := range s {
-		if r > 0xFF {
-			return []byte(s)
-		}
-		latin = append(latin, byte(r))
+	latin, err := charmap.ISO8859_1.NewEncoder().String(s)
+	if err != nil {
+		return []byte(s)
 	}
-	return latin
+	return []byte(latin)
 }
 
 // fromLatin converts s from ISO 8859-1, the encoding of tokens without charset=utf-8.
 func fromLatin(s string) string {
-	runes := make([]rune, len(s))
-	for i := range len(s) {
-		runes[i] = rune(s[i])
-	}
-	return string(runes)
+	s, _ = charmap.ISO8859_1.NewDecoder().String(s) // every byte is a character
+	return s
 }
 
 func md5hex(b []byte) string {

@@ -107,6 +107,10 @@ func choose(path string) (v version, damaged bool, err error) {
 }
 
 func isText(b []byte) bool {
+	// Many single zeros are an edit in UTF-16. The reader may refuse it, but it must not be undone.
+	if bytes.Count(b, []byte{0}) > len(b)/3 && !bytes.Contains(b, []byte{0, 0}) {
+		return true
+	}
 	text, err := textfile.Decode(b)
 	isControl := func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\f\r", r) }
 	return err == nil && len(text) > 0 && !bytes.ContainsFunc(text, isControl)

@@ -30,6 +30,8 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 		"an edit of one bit": {"port=2889\n", time.Hour, false},
 		"an immediate edit":  {"port=1\n", 0, false},
 		"an edit in UTF-16":  {"\xff\xfea\x00=\x00", time.Hour, false},
+		"one without a mark": {"a\x00=\x00", time.Hour, false},
+		"one zero":           {"port=\x00888\n", time.Hour, true},
 		"a copied directory": {original, time.Hour, false},
 		"zeros":              {"port=\x00\x00\x00\x00\x00", time.Hour, true},
 		"nothing":            {"", time.Hour, true},

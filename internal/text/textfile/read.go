@@ -2,9 +2,10 @@ package textfile
 
 import (
 	"io/fs"
-	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 )
 
 // ReadFile returns the content of a file as [Decode] does. It must have at most [MaxSize] bytes.
@@ -26,48 +27,26 @@ func Lines(text []byte) []string {
 	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
 }
 
-// ASCII decodes a format that needs only ASCII, and drops all other bytes. Unlike [Decode], it also
-// reads a file that was joined from several, each with its own mark and encoding.
-func ASCII(data []byte) []byte {
-	return slices.DeleteFunc(slices.Clone(data), func(b byte) bool {
-		return b == 0 || b >= utf8.RuneSelf
-	})
-}
-
-// AsWritten returns the text that an editor shows for a value that was read as ISO-8859-1. If the
-// bytes are valid UTF-8, it decodes them as UTF-8.
+// AsWritten returns the text that a UTF-8 editor shows for a value that was read as ISO-8859-1, or
+// s if its bytes are not UTF-8.
 func AsWritten(s string) string {
-	raw := make([]byte, 0, len(s))
-	for _, r := range s {
-		if r > 0xFF {
-			return s
-		}
-		raw = append(raw, byte(r))
+	raw, err := charmap.ISO8859_1.NewEncoder().String(s)
+	if err != nil || !utf8.ValidString(raw) {
+		return s
 	}
-	if utf8.Valid(raw) {
-		return string(raw)
-	}
-	return s
+	return raw
 }
 
-// Readings returns s, and the other texts that it can stand for because programs confuse UTF-8 and
-// ISO-8859-1. It is for passwords, which can be tried in turn.
-func Readings(s string) []string {
-	latin1 := make([]rune, len(s))
-	for i := range len(s) {
-		latin1[i] = rune(s[i])
-	}
-	return slices.Compact([]string{s, AsWritten(s), string(latin1)})
-}
-
-// Passwords returns the passwords that the content of a file can stand for. The first is the text
-// that an editor shows. Another is what ZooKeeper reads: all bytes but a newline at the end.
-func Passwords(data []byte) []string {
-	exact := strings.TrimSuffix(string(data), "\n")
+// Passwords returns the password in a file: its text without line ends at the end. ZooKeeper keeps
+// a carriage return and the mark of UTF-8. If the file has one, that password follows.
+func Passwords(data []byte) ([]string, error) {
 	text, err := Decode(data)
-	shown := strings.TrimRight(string(text), "\r\n")
-	if err != nil || shown == exact {
-		return Readings(exact)
+	if err != nil {
+		return nil, err
 	}
-	return append(Readings(shown), exact)
+	shown, exact := strings.TrimRight(string(text), "\r\n"), strings.TrimSuffix(string(data), "\n")
+	if shown == exact || !utf8.ValidString(exact) {
+		return []string{shown}, nil
+	}
+	return []string{shown, exact}, nil
 }

@@ -20,13 +20,17 @@ func TestReadFile(t *testing.T) {
 
 func TestPasswords(t *testing.T) {
 	for file, want := range map[string][]string{
-		"a\n":       {"a"},
-		"a \r\n":    {"a ", "a \r"},
-		"\ufeffa":   {"a", "\ufeffa"},
-		"\xe4\n":    {"\xe4", "ä"},
-		"ä":         {"ä", "Ã¤"},
-		"\xff\xfea": {"\xff\xfea", "ÿþa"},
+		"a\n":                          {"a"},
+		"a \r\n":                       {"a ", "a \r"},
+		"\ufeffa":                      {"a", "\ufeffa"},
+		"\xe4\n":                       {"\xe4"},
+		"ä":                            {"ä"},
+		"\xff\xfe\xe4\x00\r\x00\n\x00": {"ä"},
+		"\xff\xfea":                    nil,
+		"a\x00b\x00":                   nil,
 	} {
-		assert.Equal(t, want, Passwords([]byte(file)), "%q", file)
+		got, err := Passwords([]byte(file))
+		assert.Equal(t, want, got, "%q", file)
+		assert.Equal(t, want == nil, err != nil, "%q: %v", file, err)
 	}
 }

@@ -2,83 +2,46 @@
 package textfile
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
-	"slices"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-var utf8Mark = []byte("\ufeff")
+var (
+	errInvalidUTF16 = errors.New("the file is invalid UTF-16 text: save it as UTF-8")
+	errZeroByte     = errors.New("the file contains zero bytes: it is partly UTF-16, UTF-16 " +
+		"without a byte order mark, or corrupt; save it as UTF-8")
+)
 
-// errInvalidUTF16 is returned for UTF-16 text with half a character.
-var errInvalidUTF16 = errors.New("the file is invalid UTF-16 text: save it as UTF-8")
+// Decode returns what [NewReader] reads from data.
+func Decode(data []byte) ([]byte, error) { return io.ReadAll(NewReader(bytes.NewReader(data))) }
 
-// Decode returns text without its byte order mark, and converts UTF-16 to UTF-8. It recognises
-// UTF-16 by the mark or, without one, by a zero byte next to the first character. It does not
-// change any other text, even if it is not UTF-8.
-func Decode(text []byte) ([]byte, error) {
-	order := utf16Order(text)
-	if order == nil {
-		return bytes.TrimPrefix(text, utf8Mark), nil
-	}
-	if len(text)%2 != 0 {
-		return nil, errInvalidUTF16
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
-	}
-	runes := utf16.Decode(units)
-	// utf16.Decode replaces half a surrogate pair by U+FFFD.
-	if slices.Contains(runes, utf8.RuneError) && !slices.Contains(units, utf8.RuneError) {
-		return nil, errInvalidUTF16
-	}
-	return bytes.TrimPrefix([]byte(string(runes)), utf8Mark), nil
+// NewReader removes a byte order mark, and converts the text to UTF-8 if it is marked as UTF-16.
+// It does not change any other text, even if it is not UTF-8. It fails at a zero byte in the
+// result, and at half a character of UTF-16.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, strict{unicode.BOMOverride(transform.Nop)})
 }
 
-// utf16Order returns the byte order of UTF-16 text, or nil if text is not UTF-16.
-func utf16Order(text []byte) binary.ByteOrder {
-	switch {
-	case len(text) < 2:
-	case text[0] == 0xff && text[1] == 0xfe, text[0] != 0 && text[1] == 0:
-		return binary.LittleEndian
-	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0 && text[1] != 0:
-		return binary.BigEndian
-	}
-	return nil
-}
+// strict makes a decoder fail where its result is not text.
+type strict struct{ transform.Transformer }
 
-// maxUTF16 is the size of the largest UTF-16 text that [NewReader] accepts, in bytes.
-const maxUTF16 = 64 << 20
-
-// NewReader returns a reader for the text that [Decode] would return for all of r. It returns each
-// line as soon as it arrives, except for UTF-16, which it reads to the end first.
-func NewReader(r io.Reader) (*bufio.Reader, error) {
-	b := bufio.NewReader(r)
-	head, err := b.Peek(2)
-	if err != nil { // shorter than a mark; the next read returns the error
-		return b, nil
+func (s strict) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = s.Transformer.Transform(dst, src, atEOF)
+	if i := bytes.IndexByte(dst[:nDst], 0); i >= 0 {
+		nDst, err = i, errZeroByte
 	}
-	if utf16Order(head) != nil {
-		text, err := ReadAtMost(b, "UTF-16 text", maxUTF16)
-		if err != nil {
-			return nil, err
-		}
-		text, err = Decode(text)
-		return bufio.NewReader(bytes.NewReader(text)), err
+	// The decoder replaces half a character by U+FFFD, which the input can also contain.
+	const replacement = "\ufffd"
+	added := bytes.Count(dst[:nDst], []byte(replacement))
+	for _, encoded := range []string{replacement, "\xfd\xff", "\xff\xfd"} {
+		added -= bytes.Count(src[:nSrc], []byte(encoded))
 	}
-	if bytes.HasPrefix(utf8Mark, head) {
-		head, err = b.Peek(3)
-		if err == nil && bytes.Equal(head, utf8Mark) {
-			_, err = b.Discard(3)
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, err
-		}
+	if added > 0 {
+		nDst, err = bytes.Index(dst, []byte(replacement)), errInvalidUTF16
 	}
-	return b, nil
+	return nDst, nSrc, err
 }

@@ -1,52 +1,45 @@
 package textfile
 
 import (
+	"bufio"
 	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestDecode(t *testing.T) {
-	const want = "a=é😀\r\n"
-	for name, text := range map[string]string{
-		"UTF-8":                want,
-		"UTF-8 with a mark":    "\xef\xbb\xbf" + want,
-		"little-endian":        "\xff\xfea\x00=\x00\xe9\x00\x3d\xd8\x00\xde\r\x00\n\x00",
-		"big-endian":           "\xfe\xff\x00a\x00=\x00\xe9\xd8\x3d\xde\x00\x00\r\x00\n",
-		"little, with no mark": "a\x00=\x00\xe9\x00\x3d\xd8\x00\xde\r\x00\n\x00",
-		"big, with no mark":    "\x00a\x00=\x00\xe9\xd8\x3d\xde\x00\x00\r\x00\n",
+	const all = "a=é😀\ufffd\r\n"
+	for _, c := range []struct {
+		data, text string
+		err        error
+	}{
+		{all, all, nil},
+		{"\ufeff" + all, all, nil},
+		{"\xff\xfea\x00=\x00\xe9\x00\x3d\xd8\x00\xde\xfd\xff\r\x00\n\x00", all, nil},
+		{"\xfe\xff\x00a\x00=\x00\xe9\xd8\x3d\xde\x00\xff\xfd\x00\r\x00\n", all, nil},
+		{"", "", nil},
+		{"\xef\xbb", "\xef\xbb", nil},
+		{"\xe9t\xe9\n", "\xe9t\xe9\n", nil},
+		{"a\x00b\x00", "a", errZeroByte},
+		{"\x00a\x00b", "", errZeroByte},
+		{"a\n\xff\xfeb\x00", "a\n\xff\xfeb", errZeroByte},
+		{"\xff\xfe\x00\x00a\x00\x00\x00", "", errZeroByte}, // UTF-32
+		{"\xff\xfea\x00b", "a", errInvalidUTF16},
+		{"\xff\xfe\xfd\xff\xfd\xffb", "\ufffd\ufffd", errInvalidUTF16},
+		{"\xff\xfea\x00\x3d\xd8", "a", errInvalidUTF16},
+		{"\xff\xfe\x3d\xd8a\x00", "", errInvalidUTF16},
+		{"\xff\xfe\x00\xdea\x00", "", errInvalidUTF16},
 	} {
-		got, err := Decode([]byte(text))
-		assert.Equal(t, want, string(got), name)
-		assert.NoError(t, err, name)
-		r, err := NewReader(strings.NewReader(text))
-		if err != nil {
-			t.Errorf("%s: cannot make a reader: %v", name, err)
-			continue
-		}
-		got, err = io.ReadAll(r)
-		assert.Equal(t, want, string(got), "%s, from a reader", name)
-		assert.NoError(t, err, "%s, from a reader", name)
-	}
-	for _, text := range []string{"", "a", "\xef", "\xef\xbb", "\xe9t\xe9\n", "\x00\x00"} {
-		got, err := Decode([]byte(text))
-		assert.Equal(t, text, string(got))
-		assert.NoError(t, err)
-		r, err := NewReader(strings.NewReader(text))
-		if err != nil {
-			t.Errorf("%q: cannot make a reader: %v", text, err)
-			continue
-		}
-		got, err = io.ReadAll(r)
-		assert.Equal(t, text, string(got))
-		assert.NoError(t, err)
-	}
-	for _, text := range []string{"\xff\xfea", "\xff\xfe\x3d\xd8a\x00"} {
-		got, err := Decode([]byte(text))
-		assert.Error(t, err, "%q became %q", text, got)
+		got, err := Decode([]byte(c.data))
+		assert.Equal(t, c.text, string(got), "%q", c.data)
+		assert.Equal(t, c.err, err, "%q", c.data)
+		got, err = io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(c.data))))
+		assert.Equal(t, c.text, string(got), "%q, byte by byte", c.data)
+		assert.Equal(t, c.err, err, "%q, byte by byte", c.data)
 	}
 }
 
@@ -54,9 +47,7 @@ func TestDecode(t *testing.T) {
 func TestReaderDoesNotWait(t *testing.T) {
 	in, out := io.Pipe()
 	go func() { _, _ = out.Write([]byte("ls\n")) }()
-	r, err := NewReader(in)
+	line, err := bufio.NewReader(NewReader(in)).ReadString('\n')
 	require.NoError(t, err)
-	line, err := r.ReadBytes('\n')
-	assert.Equal(t, []byte("ls\n"), line)
-	assert.NoError(t, err)
+	assert.Equal(t, "ls\n", line)
 }

@@ -81,8 +81,8 @@ func TestTranslation(t *testing.T) {
 		{"ZOO_SERVER_ID=5|ZOO_SERVERS=0.0.0.0:2888:3888::5, b:2888:3888::7,c:1:2:observer::9|ZOO_PORT_NUMBER=3000",
 			nil, "server.5=0.0.0.0:2888:3888;3000|server.9=c:1:2:observer;3000|myid=5|srvr,mntr"},
 		{"ZOO_TLS_CLIENT_ENABLE=true|ZOO_TLS_CLIENT_KEYSTORE_FILE=/k|ZOO_TLS_CLIENT_KEYSTORE_PASSWORD_FILE=$/p|" +
-			"ZOO_TLS_CLIENT_AUTH=none", []string{"/p=\ufeffsecret\r\n"},
-			"secureClientPort=3181|ssl.keyStore.location=/k\n|ssl.keyStore.password=secret\n"},
+			"ZOO_TLS_CLIENT_AUTH=none", []string{"/p=\ufeffsécret\r\n"},
+			"secureClientPort=3181|ssl.keyStore.location=/k\n|ssl.keyStore.password=s\\u00e9cret\n"},
 		{bitnamiUsers, nil, "authProvider.1=|SASLAuth=true|login.config=/conf/zoo_jaas.conf"},
 		{bitnamiUsers + "|ZOO_CFG_sessionRequireClientSASLAuth=false", nil, "SASLAuth=false"},
 		{"ZOO_ENABLE_AUTH=no|ZOO_SERVER_USERS=a", nil, "ZOO_SERVER_USERS has no effect|!authProvider"},

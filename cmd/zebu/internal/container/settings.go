@@ -3,6 +3,8 @@ package container
 import (
 	"slices"
 	"strings"
+
+	"zebu/conf"
 )
 
 // setting is a line of zoo.cfg.
@@ -39,6 +41,9 @@ func (s *settings) override(variable, line string) {
 		return
 	}
 	key, value, _ := strings.Cut(line, "=")
+	if strings.HasSuffix(key, "Store.password") {
+		line = conf.EscapeNonASCII(line) // variables are UTF-8, and zoo.cfg is ISO-8859-1
+	}
 	next := setting{key, value, variable, line}
 	if i := s.index(key); i >= 0 {
 		s.list[i] = next

@@ -94,10 +94,7 @@ func (v *variables) get(name string) string {
 	fileVariable := name + "_FILE"
 	v.read[name], v.read[fileVariable] = true, true
 	if file := v.values[fileVariable]; file != "" {
-		data, err := textfile.ReadBytes(file)
-		if err == nil {
-			data, err = textfile.Decode(data)
-		}
+		data, err := textfile.ReadFile(file)
 		if err != nil {
 			v.failf("%s: %v", fileVariable, err)
 		} else if len(strings.TrimSpace(string(data))) == 0 {

@@ -135,7 +135,9 @@ func TestReleasedExports(t *testing.T) {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		for how, text := range savedAs(string(text)) {
-			doc, got, err := decode([]byte(text))
+			decoded, err := readExportText(strings.NewReader(text), file)
+			require.NoError(t, err, "%s in %s", file, how)
+			doc, got, err := decode(decoded)
 			require.NoError(t, err, "%s in %s", file, how)
 			require.Equal(t, "/app", doc.Root, "%s in %s", file, how)
 			if how == "CRLF" && strings.HasSuffix(file, "yaml") {

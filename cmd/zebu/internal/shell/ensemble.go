@@ -110,10 +110,7 @@ func reconfig(ctx context.Context, c *call) error {
 		r.Version = n
 	}
 	if file, ok := c.flags["file"]; ok {
-		text, err := textfile.ReadBytes(file)
-		if err == nil {
-			text, err = textfile.Decode(text)
-		}
+		text, err := textfile.ReadFile(file)
 		if err != nil {
 			return &usageError{err.Error()}
 		}

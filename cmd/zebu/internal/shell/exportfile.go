@@ -15,7 +15,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"zebu/internal/client"
-	"zebu/internal/text/textfile"
 	"zebu/proto"
 	"zebu/storage/treecopy"
 )
@@ -184,10 +183,6 @@ func isBlock(s string) bool {
 // relative paths.
 func decode(text []byte) (exportFile, treecopy.Tree, error) {
 	var doc exportFile
-	text, err := textfile.Decode(text)
-	if err != nil {
-		return doc, nil, err
-	}
 	tree, err := parse(text)
 	if err == nil {
 		err = checkExport(tree)

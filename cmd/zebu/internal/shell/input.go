@@ -2,7 +2,6 @@ package shell
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -63,28 +62,24 @@ var exportStart = regexp.MustCompile(`^(?:\s|[#%].*\n|---|\{)*["']?(?:root|nodes
 // maxExportHead is the number of bytes within which a large export must have its first key.
 const maxExportHead = 64 << 10
 
-// zeros occur in no text, not even in UTF-16.
-var zeros = []byte{0, 0, 0}
-
-// readExportText reads an export, which can have any size. It reads beyond [textfile.MaxSize] only
-// if the text begins as an export does, and only while it is text.
+// readExportText decodes an export, which can have any size. It reads beyond [textfile.MaxSize]
+// only if the text begins as an export does, and only while it is text.
 func readExportText(r io.Reader, name string) ([]byte, error) {
 	var text []byte
+	r = textfile.NewReader(r)
 	for {
 		part, err := io.ReadAll(io.LimitReader(r, textfile.MaxSize))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%s is not an export: %w", name, err)
 		}
 		isFirst := text == nil
 		text = append(text, part...)
 		switch {
 		case len(part) < textfile.MaxSize:
 			return text, nil
-		case isFirst && !exportStart.Match(textfile.ASCII(part[:maxExportHead])):
+		case isFirst && !exportStart.Match(part[:maxExportHead]):
 			return nil, fmt.Errorf("%s is not an export: it is too large to be examined (%d MiB "+
 				`or more), and does not begin with "root" or "nodes"`, name, textfile.MaxSize>>20)
-		case bytes.Contains(part, zeros):
-			return nil, fmt.Errorf("%s is not an export: it has binary data", name)
 		}
 	}
 }

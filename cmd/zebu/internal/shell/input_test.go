@@ -34,10 +34,10 @@ func TestHugeFileIsNoExport(t *testing.T) {
 }
 
 func TestLargeExportIsRead(t *testing.T) {
-	for _, start := range []string{"{\n  \"root\": ", "\ufeff# a comment\n---\nnodes:", "r\x00o\x00o\x00t\x00:\x00"} {
+	for _, start := range []string{"{\n  \"root\": ", "\ufeff# a comment\n---\nnodes:"} {
 		r := io.MultiReader(strings.NewReader(start), io.LimitReader(endless('a'), textfile.MaxSize))
 		text, err := readExportText(r, "f")
-		if want := len(start) + textfile.MaxSize; err != nil || len(text) != want {
+		if want := len(strings.TrimPrefix(start, "\ufeff")) + textfile.MaxSize; err != nil || len(text) != want {
 			t.Errorf("%q: got %d bytes and %v, want %d bytes", start, len(text), err, want)
 		}
 	}

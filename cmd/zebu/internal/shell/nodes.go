@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"zebu/internal/client"
 	"zebu/internal/text/userinput"
 	"zebu/proto"
@@ -323,25 +325,17 @@ func hexDump(data []byte) string {
 	b.WriteString(" |\n" + rule)
 	for at := 0; at < len(data); at += 16 {
 		row := data[at:min(at+16, len(data))]
+		chars, _ := charmap.ISO8859_1.NewDecoder().Bytes(row) // every byte is a character
 		printable := bytes.Map(func(r rune) rune {
 			if r <= 0x1f || r >= 0x7f {
 				return '.'
 			}
 			return r
-		}, latin1(row))
+		}, chars)
 		fmt.Fprintf(&b, "\n|%08x| %-48s|%-16s|",
 			at, strings.TrimSpace(fmt.Sprintf("% x", row)), printable)
 	}
 	return b.String() + "\n" + rule
-}
-
-// latin1 converts each byte of row to the character with the same number, in UTF-8.
-func latin1(row []byte) []byte {
-	runes := make([]rune, len(row))
-	for i, c := range row {
-		runes[i] = rune(c)
-	}
-	return []byte(string(runes))
 }
 
 // data returns the data for set and create: argument i, or the file from -f.

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -16,14 +17,11 @@ func (s *shell) runScript(ctx context.Context) int {
 	if s.o.Compat {
 		fmt.Fprint(s.out, "Welcome to ZooKeeper!\nJLine support is disabled\n")
 	}
-	lines, err := textfile.NewReader(s.o.In)
-	if err != nil {
-		return s.fail(fmt.Errorf("read commands: %w", err))
-	}
+	lines := bufio.NewReader(textfile.NewReader(s.o.In))
 	for number, more := 1, true; more && !s.quit && ctx.Err() == nil; number++ {
 		line, err := readLine(lines, s.dataLimit())
 		if err != nil && err != io.EOF {
-			return s.fail(fmt.Errorf("read commands: %w", err))
+			return s.fail(fmt.Errorf("read commands: line %d of standard input: %w", number, err))
 		}
 		more = err == nil
 		if !s.o.Compat && strings.HasPrefix(strings.TrimSpace(line), "#") {

@@ -51,3 +51,20 @@ func TestTextFilesAsSaved(t *testing.T) {
 		assert.Equal(t, ExitFailed, got.code, "members in %s", how)
 	}
 }
+
+// TestBrokenUTF16IsRefused checks that no part of a damaged line or export reaches the server.
+func TestBrokenUTF16IsRefused(t *testing.T) {
+	o := startWithTree(t)
+	for input, args := range map[string][]string{
+		"set /app/a new": nil,
+		"root: /app/a\nnodes:\n- path: /\n  data: new": {"import", "-"},
+	} {
+		whole := savedAs(input)["UTF-16, little-endian"]
+		for _, text := range []string{whole[:len(whole)-1], whole[2:]} {
+			got := run(t, o, text, args...)
+			assert.NotZero(t, got.code, "%q", text)
+			assert.Regexp(t, "standard input.*UTF-16", got.err, "%q", text)
+		}
+	}
+	assert.Equal(t, "one\n", run(t, o, "", "get", "/app/a").out)
+}
