@@ -16,7 +16,6 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server/internal/optional"
 	"zebu/transport/peerport"
 )
 
@@ -24,19 +23,17 @@ import (
 type attributes struct {
 	Name       string   `json:"name"`
 	ClientURLs []string `json:"clientURLs,omitempty"`
-	// Follows means that the member connects as a follower while it is the learner of one voter.
-	Follows bool `json:"follows,omitempty"`
 }
 
 // EncodeAttributes returns the attributes of this member as a URL query string. The server sends it
-// to each leader.
+// to each leader. Without "follows", 0.9.0 would promote this member by removing and adding it.
 func (m *Member) EncodeAttributes() string {
 	own := m.ownAttributes()
 	return url.Values{"name": {own.Name}, "url": own.ClientURLs, "follows": {"1"}}.Encode()
 }
 
 func (m *Member) ownAttributes() attributes {
-	return attributes{m.flags.Name, m.flags.AdvertiseClient.StringSlice(), true}
+	return attributes{m.flags.Name, m.flags.AdvertiseClient.StringSlice()}
 }
 
 func (m *Member) attributesOf(id proto.ServerID) attributes {
@@ -47,12 +44,6 @@ func (m *Member) attributesOf(id proto.ServerID) attributes {
 	defer m.mu.Unlock()
 	return m.state.Members[id]
 }
-
-var _ optional.VersionedMembership = (*Member)(nil)
-
-// FollowsSingleVoter tells the gateway whether a learner can be promoted to be the second voter in
-// one step.
-func (m *Member) FollowsSingleVoter(id proto.ServerID) bool { return m.attributesOf(id).Follows }
 
 // KnowsAll reports whether all members have announced their client URLs.
 func (m *Member) KnowsAll(c *quorum.Config) bool {
@@ -67,7 +58,7 @@ func (m *Member) Remember(announcements map[proto.ServerID]string) {
 	changed := false
 	for id, text := range announcements {
 		values, err := url.ParseQuery(text)
-		now := attributes{values.Get("name"), values["url"], values.Has("follows")}
+		now := attributes{values.Get("name"), values["url"]}
 		if err == nil && !reflect.DeepEqual(now, m.state.Members[id]) {
 			m.state.Members[id], changed = now, true
 		}

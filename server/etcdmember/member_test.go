@@ -259,15 +259,14 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 func TestListOfMembers(t *testing.T) {
 	s := newSite(t)
 	m := must.Get(s.open(s.all()))(t)
-	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=earlier&url=http://c:1"})
+	m.Remember(map[proto.ServerID]string{2: m.EncodeAttributes(), 3: "name=third&url=http://c:1"})
 	m = must.Get(s.open())(t)
 	c := &m.Config.Quorum.Config
 	d := m.Describe(c.Member(3))
-	assert.Equal(t, "earlier", d.Name)
+	assert.Equal(t, "third", d.Name)
 	assert.Equal(t, "http://c:1", d.ClientURLs[0])
 	assert.Equal(t, s.urls[2], d.PeerURLs[0])
-	assert.True(t, m.FollowsSingleVoter(2))
-	assert.False(t, m.FollowsSingleVoter(3))
+	assert.Contains(t, m.EncodeAttributes(), "follows=1", "0.9.0 reads it")
 	added := quorum.Member{ID: m.NewID(s.config(1, 0x102, 4))}
 	added.DeferVote()
 	err := m.SetPeerURLs(&added, []string{"http://d:1"})

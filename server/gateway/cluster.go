@@ -196,7 +196,7 @@ func (s *clusterServer) promote(
 	m.Observer = false
 	members, err := s.reconfigure(ctx, serverLine(&m), "")
 	if errors.Is(err, rpctypes.ErrGRPCUnhealthy) && s.hasOneVoter() {
-		members, err = s.promoteObserver(m)
+		return nil, rpctypes.ErrGRPCLearnerNotReady // it does not follow the leader yet
 	}
 	if err != nil {
 		return nil, err

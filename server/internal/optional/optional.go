@@ -63,13 +63,6 @@ type MeteredNode interface {
 	CountReads(ranges, txns int)
 }
 
-// VersionedMembership is a gateway.Membership that knows how the version of each member behaves.
-type VersionedMembership interface {
-	// FollowsSingleVoter reports whether a member connects as a follower while it is the learner of
-	// a single voter.
-	FollowsSingleVoter(proto.ServerID) bool
-}
-
 // GuardSource is a status.Source that knows its client ports and ACLs.
 type GuardSource interface {
 	NewGuard(etcdPorts []httpaccess.Port) *httpaccess.Guard
