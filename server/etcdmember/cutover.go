@@ -272,7 +272,7 @@ func (m *Member) joinAdvice(ctx context.Context, old *etcddir.Dir) string {
 	answers, _ := m.ask(ctx, slices.DeleteFunc(m.usableAddrs(urls), isOwn))
 	for peer, a := range answers {
 		c, err := quorum.ParseConfig(a.Config)
-		if err != nil || !a.Serves() || memberAt(c, own) == nil {
+		if err != nil || !a.HasLeader || memberAt(c, own) == nil {
 			continue
 		}
 		dirs := m.etcdPath()

@@ -86,8 +86,7 @@ func (m *Member) WatchCallers(
 			if answer.ID != m.state.ClusterID {
 				continue
 			}
-			leaderless := answer.HasLeader != nil && !*answer.HasLeader
-			if !leaderless || !hasWrites() {
+			if answer.HasLeader || !hasWrites() {
 				return m.refuseDuplicate(caller)
 			}
 			if !warned {

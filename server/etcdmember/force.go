@@ -99,8 +99,7 @@ func (m *Member) originalRuns(ctx context.Context) bool {
 	self := m.self()
 	answer, err := peerport.AskCluster(ctx, m.tls, self.Addrs[0])
 	// Another member answers if it has taken over the address, or shares a load balancer.
-	isSelf := answer.Self != nil && *answer.Self == self.ID
-	if err != nil || answer.ID != m.state.ClusterID || !isSelf {
+	if err != nil || answer.ID != m.state.ClusterID || answer.Self != self.ID {
 		return false
 	}
 	config, err := quorum.ParseConfig(answer.Config)
@@ -166,18 +165,13 @@ func (m *Member) removeOthers(ctx context.Context, running runningMembers) error
 
 type runningMembers = map[proto.ServerID]peerport.Cluster
 
-// leaveCluster refuses if other members have a leader. Earlier versions do not report that, so a
-// quorum of them counts as having one. Unlike 'zebu recover', it does not refuse for a member with
-// more data: etcd's runbooks rely on the flag to start whichever member the operator has chosen.
+// leaveCluster refuses if other members have a leader. Unlike 'zebu recover', it does not refuse
+// for a member with more data: etcd's runbooks rely on the flag to start whichever member the
+// operator has chosen.
 func (m *Member) leaveCluster(ctx context.Context, moved bool) error {
-	c := &m.Config.Quorum.Config
-	running, _ := m.askMembers(ctx, c)
-	var unknown quorum.Set
-	for id, a := range running {
-		if a.HasLeader == nil {
-			unknown.Add(id)
-		}
-		if (a.HasLeader != nil && *a.HasLeader) || c.Verifier().HasQuorum(unknown) {
+	running, _ := m.askMembers(ctx, &m.Config.Quorum.Config)
+	for _, a := range running {
+		if a.HasLeader {
 			return fmt.Errorf("the other members still run the cluster. If this member belongs to "+
 				"it, start without the flag, or stop them first to keep only the data in %s. If it "+
 				"is a copy, start its original first, or give the copy a new --name and another "+

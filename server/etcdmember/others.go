@@ -133,23 +133,16 @@ func (m *Member) askMembers(
 	ctx context.Context, c *quorum.Config,
 ) (answers map[proto.ServerID]peerport.Cluster, failures error) {
 	var addrs []quorum.PeerAddr
-	ids := map[quorum.PeerAddr]proto.ServerID{}
 	for _, other := range c.Members {
-		for _, a := range other.Addrs {
-			if other.ID != m.Config.Quorum.ServerID {
-				addrs, ids[a] = append(addrs, a), other.ID
-			}
+		if other.ID != m.Config.Quorum.ServerID {
+			addrs = append(addrs, other.Addrs...)
 		}
 	}
 	all, failures := m.ask(ctx, addrs)
 	answers = map[proto.ServerID]peerport.Cluster{}
-	for addr, answer := range all {
-		id := ids[addr]
-		if answer.Self != nil { // the member at this address may have been replaced
-			id = *answer.Self
-		}
+	for _, answer := range all {
 		if answer.ID == m.state.ClusterID {
-			answers[id] = answer
+			answers[answer.Self] = answer // the member at an address may have been replaced
 		}
 	}
 	return answers, failures

@@ -35,7 +35,7 @@ func TestAskOthersIgnoresOtherClusters(t *testing.T) {
 
 	answers := must.Get(AskOthers(t.Context(), s.dir))(t)
 	require.Len(t, answers, 1)
-	assert.True(t, *answers[2].HasLeader)
+	assert.True(t, answers[2].HasLeader)
 }
 
 func TestAskOthersUsesTheCertificatesOfTheLastStart(t *testing.T) {

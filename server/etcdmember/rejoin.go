@@ -147,8 +147,7 @@ func (r *Rejoining) ask(ctx context.Context, addrs []quorum.PeerAddr) error {
 	original, _ := r.m.ask(ctx, own) // it answers if this directory is a copy
 	maps.Copy(answers, original)
 	maps.DeleteFunc(answers, func(_ quorum.PeerAddr, a peerport.Cluster) bool {
-		hasLeader := a.Serves() && a.Self != nil
-		return !hasLeader || (r.clusterID != 0 && a.ID != r.clusterID)
+		return !a.HasLeader || (r.clusterID != 0 && a.ID != r.clusterID)
 	})
 	r.Cluster = recovery.Ensemble{}
 	newest, err := newestCluster(answers)
@@ -158,7 +157,7 @@ func (r *Rejoining) ask(ctx context.Context, addrs []quorum.PeerAddr) error {
 	r.clusterID, r.Cluster.Config = newest.id, newest.config
 	for _, answer := range answers {
 		if answer.ID == newest.id {
-			r.Cluster.Serving.Add(*answer.Self)
+			r.Cluster.Serving.Add(answer.Self)
 		}
 	}
 	return failures

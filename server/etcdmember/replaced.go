@@ -89,7 +89,7 @@ func (m *Member) checkOtherCluster(ctx context.Context) error {
 	serves := false
 	for _, a := range answers {
 		if c, err := quorum.ParseConfig(a.Config); err == nil && c.Member(m.self().ID) != nil {
-			serves = serves || (a.Serves() && a.ID == m.state.ClusterID)
+			serves = serves || (a.HasLeader && a.ID == m.state.ClusterID)
 		}
 	}
 	isCleared := m.state.Etcd != "" && !etcddir.IsTombstone(m.memberPath())
@@ -103,7 +103,7 @@ func (m *Member) checkOtherCluster(ctx context.Context) error {
 		isRestored := c.Version == 0 && hasOrigin
 		joinsEarly := m.flags.Existing && !serves && hasOrigin && slices.Contains(members, peer)
 		listed := memberAt(c, m.self().Addrs)
-		if (listed == nil && !joinsEarly) || (!a.Serves() && (!mayJoin || !isRestored)) {
+		if (listed == nil && !joinsEarly) || (!a.HasLeader && (!mayJoin || !isRestored)) {
 			continue
 		}
 		// A restore with the first flags gives the same cluster id, but another origin.
@@ -134,10 +134,10 @@ func (m *Member) otherClusterError(
 	defer cancel()
 	server := "CLIENT-URL"
 	when := "restore the same snapshot into an empty --data-dir, or wait for its leader and "
-	if urls, _ := peerport.AskClientURLs(ctx, m.tls, at); a.Self != nil && len(urls[*a.Self]) > 0 {
-		server = terminal.ShellWord(urls[*a.Self][0])
+	if urls, _ := peerport.AskClientURLs(ctx, m.tls, at); len(urls[a.Self]) > 0 {
+		server = terminal.ShellWord(urls[a.Self][0])
 	}
-	if a.Serves() {
+	if a.HasLeader {
 		when = ""
 	}
 	return fmt.Errorf("the member at %s is in another cluster, but %s still "+

@@ -118,10 +118,10 @@ func (p *Port) identifier(to proto.HostPort) sock.VerifyFunc {
 // isDescribedBy reports whether the description comes from the member with a peer URL.
 func (c Cluster) isDescribedBy(member proto.HostPort) bool {
 	config, err := quorum.ParseConfig(c.Config)
-	if err != nil || c.Self == nil {
+	if err != nil {
 		return false
 	}
-	self := config.Member(*c.Self)
+	self := config.Member(c.Self)
 	return self != nil && slices.ContainsFunc(self.Addrs, func(a quorum.PeerAddr) bool {
 		return a.Host == member.Host && a.Quorum == member.Port
 	})
@@ -141,7 +141,10 @@ func askCluster(
 		return cluster, err
 	}
 	_ = c.Close()
+	cluster.Self = proto.NoServer
 	err = json.Unmarshal(body, &cluster)
+	// An incomplete description must not let a recovery split a cluster that serves.
+	cluster.HasLeader = cluster.HasLeader || cluster.Self == proto.NoServer
 	return cluster, err
 }
 

@@ -60,16 +60,12 @@ const RedialInterval = 100 * time.Millisecond
 type Cluster struct {
 	ID     uint64 `json:"id,string"`
 	Config string `json:"config"` // in the format of [quorum.Config.String]
-	// HasLeader says whether the member leads or follows a leader. It is nil for earlier versions.
-	HasLeader *bool `json:"hasLeader,omitempty"`
-	// Self is the id of the member that answers. It is nil for earlier versions.
-	Self *proto.ServerID `json:"self,omitempty"`
-	// Remains is nil for some earlier versions.
+	// HasLeader says whether the member leads or follows a leader.
+	HasLeader bool           `json:"hasLeader"`
+	Self      proto.ServerID `json:"self"` // the member that answers
+	// Remains is nil while the member starts.
 	Remains *memberinfo.RecoveryReport `json:"remains,omitempty"`
 }
-
-// Serves reports whether the member is known to have a leader.
-func (c Cluster) Serves() bool { return c.HasLeader != nil && *c.HasLeader }
 
 // State is what the port needs to know about its member.
 type State struct {
@@ -175,7 +171,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn, state State) bool {
 	case path == clusterPath && state.Members == nil:
 		respond(c, http.StatusServiceUnavailable, "")
 	case path == clusterPath:
-		cluster := Cluster{p.clusterID, state.Members.String(), &state.HasLeader, &state.Self, nil}
+		cluster := Cluster{p.clusterID, state.Members.String(), state.HasLeader, state.Self, nil}
 		if state.Remains != nil {
 			cluster.Remains = state.Remains()
 		}

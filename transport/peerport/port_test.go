@@ -105,10 +105,25 @@ func TestAskCluster(t *testing.T) {
 	c := must.Get(AskCluster(t.Context(), nil, addr))(t)
 	assert.EqualValues(t, 1, c.ID)
 	assert.Equal(t, members(t).String(), c.Config)
-	assert.True(t, *c.HasLeader)
+	assert.True(t, c.HasLeader)
 	_, addr = serve(t, nil, State{})
 	_, err := AskCluster(t.Context(), nil, addr)
 	assert.ErrorIs(t, err, syscall.ECONNREFUSED, "a member without a cluster")
+}
+
+func TestIncompleteDescriptionCountsAsServing(t *testing.T) {
+	for body, want := range map[string]bool{
+		`{"id":"1"}`:                            true,
+		`{"id":"1","hasLeader":false}`:          true,
+		`{"id":"1","hasLeader":false,"self":0}`: false,
+	} {
+		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			io.WriteString(w, body)
+		}))
+		defer member.Close()
+		c := must.Get(AskCluster(t.Context(), nil, addrOf(t, member.URL)))(t)
+		assert.Equal(t, want, c.HasLeader, body)
+	}
 }
 
 func TestUnexpectedCaller(t *testing.T) {

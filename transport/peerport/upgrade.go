@@ -10,7 +10,7 @@ import (
 
 // An HTTP proxy between members opens a tunnel only for an upgrade, and some allow no other than
 // WebSocket's (RFC 6455). So the handshake has those headers, but no WebSocket frames follow.
-// Neither side requires the headers, which releases up to 0.8.0 do not send.
+// Neither side requires the headers.
 
 const (
 	upgradeHeaders = "Connection: Upgrade\r\nUpgrade: websocket\r\n"

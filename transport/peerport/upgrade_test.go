@@ -19,7 +19,7 @@ import (
 )
 
 // HTTP proxies open a tunnel only after a valid WebSocket handshake, and some send a key of their
-// own. Members up to 0.8.0 send none of its headers.
+// own.
 func TestResponseToUpgrade(t *testing.T) {
 	const exampleOfRFC6455 = "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 	for _, state := range []State{{Members: members(t)}, {Callers: make(chan<- quorum.PeerAddr)}} {
@@ -42,17 +42,17 @@ func TestResponseToUpgrade(t *testing.T) {
 
 func TestRequestForUpgrade(t *testing.T) {
 	headers := make(chan http.Header, 1)
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		headers <- r.Header
 		if c, _, err := http.NewResponseController(w).Hijack(); assert.NoError(t, err) {
 			io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nContent-Length: 0\r\n\r\n")
 			c.Close()
 		}
 	}))
-	defer old.Close()
-	addr := addrOf(t, old.URL)
+	defer member.Close()
+	addr := addrOf(t, member.URL)
 	c, err := New(1, nil, zap.NewNop()).Quorum.Dial(t.Context(), "tcp", quorumAddress(addr))
-	require.NoError(t, err, "with a member of 0.8.0")
+	require.NoError(t, err, "without the headers in the response")
 	c.Close()
 	h := <-headers
 	assert.Equal(t, "Upgrade", h.Get("Connection"))

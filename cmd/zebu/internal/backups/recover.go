@@ -88,7 +88,7 @@ func AskEtcdMembers(needsQuorum bool) repair.Asker {
 			reports, err = repair.AskByConnecting(ctx, cfg)
 		}
 		for id, c := range clusters {
-			seen := memberinfo.Seen{ID: id, Serves: c.Serves(), Remains: c.Remains}
+			seen := memberinfo.Seen{ID: id, Serves: c.HasLeader, Remains: c.Remains}
 			reports = slices.DeleteFunc(reports, func(r recovery.Report) bool { return r.ID == id })
 			reports = append(reports, seen.Report())
 		}
