@@ -53,7 +53,7 @@ type Report struct {
 	Standing Standing
 	Serves   bool
 	Joins    bool // it is giving up its data for a recovered history
-	Legacy   bool // it is ZooKeeper or an early release, and does not follow an accepted loss
+	Legacy   bool // it sends no report, as ZooKeeper, and does not follow an accepted loss
 	HasAuth  bool // see [proto.SenderRecovery]
 	Has      proto.Position
 	Accepted proto.Epoch

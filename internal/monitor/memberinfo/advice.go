@@ -124,7 +124,7 @@ func editLines(
 			return []string{advice}
 		}
 	}
-	if mayGrow && allReport && c.Last.Len() == 0 && !c.IntactLag() { // the members run 0.6.0
+	if mayGrow && allReport && c.Last.Len() == 0 && !c.IntactLag() { // as with reconfigEnabled
 		return []string{"if you have just added servers, stop them, and restart the old ones " +
 			"with their old server lines. If the added servers have never served, that loses no " +
 			"data; see docs/reference/recovery.md#growing-a-static-ensemble"}
@@ -135,31 +135,14 @@ func editLines(
 // decodeAll returns the reports. Servers whose id is unknown get a negative one.
 func decodeAll(servers []Seen) (reports []recovery.Report, byAddress map[string]Seen) {
 	byAddress = map[string]Seen{}
-	var voters quorum.Set
 	for i, s := range servers {
 		r := s.Report()
 		if r.ID == proto.NoServer {
 			r.ID = proto.ServerID(-1 - i)
 		}
-		if s.Remains == nil || s.Remains.Voter {
-			voters.Add(r.ID)
-		}
 		reports, byAddress[r.Address] = append(reports, r), s
 	}
-	for i, s := range servers { // 0.4.0 reports only the number of the voters
-		if s.Remains != nil && reports[i].Quorum == nil {
-			reports[i].Quorum = majorityOf(voters.Clone(), s.Remains.Voters)
-		}
-	}
 	return reports, byAddress
-}
-
-func majorityOf(voters quorum.Set, size int) quorum.Verifier {
-	const maxVoters = 255
-	for absent := proto.NoServer; voters.Len() < min(size, maxVoters); absent++ {
-		voters.Add(absent)
-	}
-	return quorum.NewMajority(voters)
 }
 
 // describe returns the server's address, ensemble, size of data, and time of the last write.

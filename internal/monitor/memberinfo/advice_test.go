@@ -78,7 +78,7 @@ func TestAdviceNamesTheStoppedServerOfALaterRecovery(t *testing.T) {
 func TestAdviceEditsTheLinesBeforeAcceptingALoss(t *testing.T) {
 	const z = 2<<32 + 9
 	added := member(4, recovery.Empty, 0, 4)
-	added.Remains.LastVoters = []proto.ServerID{1, 2, 3} // the others run 0.6.0
+	added.Remains.LastVoters = []proto.ServerID{1, 2, 3}
 	running := []Seen{member(1, recovery.Intact, z, 4), member(2, recovery.Intact, z, 4), added}
 	lines := Advise(running)
 	require.Len(t, lines, 3)

@@ -1,7 +1,6 @@
 package memberinfo
 
 import (
-	"cmp"
 	"encoding/json"
 	"strings"
 
@@ -30,7 +29,6 @@ type RecoveryReport struct {
 
 	Command string `json:"command"` // accepts the loss on this member
 
-	// Releases up to 0.4.0 lack these, and send no report while they serve.
 	ID        proto.ServerID    `json:"id"`
 	Standing  recovery.Standing `json:"standing,omitempty"`
 	Znodes    int64             `json:"znodes,omitempty"`
@@ -41,57 +39,45 @@ type RecoveryReport struct {
 	Groups   []quorum.Group   `json:"groups,omitempty"`
 	Weights  []quorum.Weight  `json:"weights,omitempty"`
 
-	// Releases up to 0.5.0 lack these.
 	MayBeNew     bool            `json:"mayBeNew,omitempty"`
 	SupersededBy *proto.ServerID `json:"supersededBy,omitempty"` // a server of the later history
 
-	// Releases up to 0.6.0 lack these, as do members with a leader or a dynamic configuration.
+	// Members with a leader or a dynamic configuration lack these.
 	LastVoters   []proto.ServerID `json:"lastVoters,omitempty"`
 	LastAreGuess bool             `json:"lastAreGuess,omitempty"` // see [recovery.Census]
 
-	// Releases up to 0.9.0 lack these.
+	// Release 0.9.0 lacks these.
 	Ensemble       string `json:"ensemble,omitempty"`
 	MissingConsent string `json:"missingConsent,omitempty"`
 }
 
-// Seen is what a running server of any release has said about itself.
+// Seen is what a running server has said about itself.
 type Seen struct {
-	Address  string
-	ID       proto.ServerID
-	Serves   bool
-	Zxid     *proto.Zxid     // nil if it is unknown
-	Problems string          // releases up to 0.4.0 give some facts only there
-	Remains  *RecoveryReport // may be nil
+	Address string
+	ID      proto.ServerID
+	Serves  bool
+	Zxid    *proto.Zxid     // of the data that it serves; nil if it serves none
+	Remains *RecoveryReport // nil for ZooKeeper
 }
 
-// Report decodes the server's report.
+// Report decodes the server's report. Without one, only data that the server serves is known to be
+// intact.
 func (s Seen) Report() recovery.Report {
-	m := cmp.Or(s.Remains, &RecoveryReport{Zxid: *cmp.Or(s.Zxid, new(proto.Zxid))})
-	r := recovery.Report{ID: s.ID, Serves: s.Serves, Legacy: s.Remains == nil, Joins: m.Joins}
-	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
-	r.Accepted, r.HasAuth, r.LastWrite, r.Address = m.Epoch, m.HasAuth, m.LastWrite, s.Address
-	r.MayBeNew, r.Ensemble, r.MissingConsent = m.MayBeNew, m.Ensemble, m.MissingConsent
-	switch says := func(text string) bool { return strings.Contains(s.Problems, text) }; {
-	case m.Standing != recovery.Unknown:
-		r.ID, r.Standing, r.Quorum = m.ID, m.Standing, m.lines().Verifier()
-	case r.Legacy && s.Zxid == nil:
-	case m.Empty || says("it is empty, and does not vote"):
-		r.Standing, r.Has = recovery.Empty, proto.Position{}
-	case m.LacksKeys || says("etcd keys cannot be used"):
-		r.Standing, r.Has.LostKeys = recovery.BadKeys, m.LostKeys || r.Legacy
-	case says("it stays outside"):
-		r.Standing, r.Has.Origin = recovery.Outside, recovery.Branch(m.Epoch)
-	case says("data from before the recovery"):
-		r.Standing = recovery.Superseded
-	case m.Pending:
-		r.Standing = recovery.Recovered
-	case says("its history is damaged") || (m.Waits && !says("it refuses servers")):
-		r.Standing = recovery.Damaged
-	case m.Zxid > 0:
-		r.Standing = recovery.Intact
-	default:
-		r.Standing = recovery.New
+	r, m := recovery.Report{ID: s.ID, Address: s.Address, Serves: s.Serves}, s.Remains
+	if m == nil || m.Standing == recovery.Unknown {
+		r.Legacy = true
+		if s.Zxid != nil {
+			r.Standing, r.Has.Zxid = recovery.New, *s.Zxid
+		}
+		if r.Has.Zxid > 0 {
+			r.Standing = recovery.Intact
+		}
+		return r
 	}
+	r.ID, r.Standing, r.Quorum = m.ID, m.Standing, m.lines().Verifier()
+	r.Has = proto.Position{Origin: m.Origin, Zxid: m.Zxid, LostKeys: m.LostKeys}
+	r.Accepted, r.HasAuth, r.LastWrite, r.Joins = m.Epoch, m.HasAuth, m.LastWrite, m.Joins
+	r.MayBeNew, r.Ensemble, r.MissingConsent = m.MayBeNew, m.Ensemble, m.MissingConsent
 	return r
 }
 
@@ -104,8 +90,8 @@ func (r *RecoveryReport) lines() *quorum.Config {
 	return c
 }
 
-// ReportWord returns the four-letter word that asks a member for its report. Releases up to 0.4.0
-// know only zxid, which has no report while the member has a leader.
+// ReportWord returns the four-letter word that asks a member for its report. The word zxid has no
+// report while the member has a leader.
 func ReportWord(hasLeader bool) string {
 	if hasLeader {
 		return "rprt"

@@ -13,11 +13,11 @@ func (r *Report) adviseRecovery(add func(format string, args ...any)) {
 	var running []memberinfo.Seen
 	for _, s := range r.Servers {
 		seen := memberinfo.Seen{Address: s.Address, ID: proto.NoServer, Remains: s.remains}
-		seen.Serves, seen.Problems = s.follows() || s.Role == status.Leader, s.warning+s.Reason
+		seen.Serves = s.follows() || s.Role == status.Leader
 		if s.ID != nil {
 			seen.ID = proto.ServerID(*s.ID)
 		}
-		if s.Zxid != nil {
+		if s.Summary != nil {
 			seen.Zxid = &s.LastZxid
 		}
 		if s.Role != Down && s.Role != status.Standalone {

@@ -17,87 +17,72 @@ import (
 
 type reported = memberinfo.RecoveryReport
 
-func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
-	r := Report{Servers: []Server{
-		{Address: "a", Role: Looking, Zxid: new(""), LastZxid: 9, Reason: "its etcd keys cannot be used"},
-		{Address: "b", Role: Looking, Zxid: new(""), LastZxid: 5},
-	}}
+func advice(servers ...Server) string {
+	r := Report{Servers: servers}
 	r.adviseRecovery(r.problem)
-	const want = "b has the highest zxid"
-	if got := strings.Join(r.Problems, "\n"); !strings.HasPrefix(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	return strings.Join(r.Problems, "\n")
 }
 
-func TestRecoveryIsNotAdvisedOnAnEmptyMember(t *testing.T) {
-	r := Report{Servers: []Server{
-		{Address: "a", Role: Looking, Zxid: new(""), LastZxid: 2 << 32, Reason: "it is empty, and does not vote"},
-		{Address: "b", Role: Looking, Zxid: new(""), LastZxid: 5},
-	}}
-	r.adviseRecovery(r.problem)
-	const want = "b has the highest zxid"
-	if got := strings.Join(r.Problems, "\n"); !strings.HasPrefix(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+func waiting(id proto.ServerID, standing recovery.Standing, z proto.Zxid) Server {
+	return member(id, Looking, reported{Standing: standing, Zxid: z})
+}
+
+func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
+	noKeys := member(1, Looking, reported{Standing: recovery.BadKeys, Zxid: 9, LostKeys: true})
+	assert.Regexp(t, "(?m)^zk2 has the most data", advice(noKeys, waiting(2, recovery.Intact, 5)))
+}
+
+// Without a standing, the zxid of a member that does not serve may be that of empty or corrupt data.
+func TestRecoveryIsNotAdvisedOnAMemberWithoutAStanding(t *testing.T) {
+	for _, r := range []*reported{nil, {Zxid: 2 << 32}} {
+		unknown := Server{Address: "a", Role: Looking, remains: r}
+		unknown.setLastZxid(2 << 32)
+		assert.Empty(t, advice(unknown))
+		assert.Regexp(t, "^a does not report its data, and may have more\nzk2 has the highest zxid",
+			advice(unknown, waiting(2, recovery.Damaged, 5)))
 	}
 }
 
 func TestWhereToAcceptALoss(t *testing.T) {
-	voter := func(address string, r reported) Server {
-		r.Voter, r.Voters, r.Command = true, 3, "zebu recover --accept-loss --config /"+address
-		return Server{Address: address, Role: Looking, Zxid: new(""), LastZxid: r.Zxid, remains: &r}
+	intact, empty := waiting(1, recovery.Intact, 5), waiting(2, recovery.Empty, 0)
+	pending := member(1, Looking, reported{Standing: recovery.Recovered, Zxid: 5, Epoch: 1002})
+	noKeys := member(2, Looking, reported{Standing: recovery.Damaged, Zxid: 6, LostKeys: true})
+	later := member(2, Looking, reported{Standing: recovery.Damaged, Epoch: 1003})
+	observer := waiting(4, recovery.Damaged, 9)
+	const alone, none = "has the highest zxid", "need no recovery"
+	on := func(id int) string {
+		return fmt.Sprintf("^zk%d has the most data.*: zebu recover --accept-loss .* /%[1]d$", id)
 	}
-	intact, down := voter("a", reported{Zxid: 5}), Server{Address: "c", Role: Down}
-	empty := voter("b", reported{Waits: true, Empty: true})
-	pending := voter("a", reported{Zxid: 5, Epoch: 1002, Pending: true})
-	observer := Server{Address: "o", Role: Looking, remains: &reported{Zxid: 9, Waits: true}}
 	for _, tt := range []struct {
 		name    string
 		servers []Server
-		want    string // "" for the advice to go on alone
+		want    string
 	}{
-		{"an empty member", []Server{empty, intact, down}, "a"},
-		{"damage with more", []Server{intact, voter("b", reported{Zxid: 6, Waits: true})}, "b"},
-		{"damage with as much", []Server{voter("b", reported{Zxid: 5, Waits: true}), intact}, "a"},
-		{"more, but no keys",
-			[]Server{voter("b", reported{Zxid: 6, Waits: true, LostKeys: true}), intact}, "a"},
-		{"an observer with more", []Server{observer, empty, intact}, ""},
-		{"no quorum runs", []Server{voter("a", reported{Zxid: 5, Waits: true}), observer}, ""},
-		{"an ordinary election", []Server{intact, voter("b", reported{Zxid: 4})}, "none"},
-		{"accepted already", []Server{pending, empty}, "none"},
-		{"accepted before a later recovery",
-			[]Server{pending, voter("b", reported{Epoch: 1003, Waits: true})}, "a"},
-		{"a quorum with an early release", []Server{intact, empty, {Address: "z", Role: Looking, Zxid: new(""), LastZxid: 6}}, "none"},
+		{"an empty member", []Server{empty, intact, {Address: "c", Role: Down}}, on(1)},
+		{"damage with more", []Server{intact, waiting(2, recovery.Damaged, 6)}, on(2)},
+		{"damage with as much", []Server{waiting(2, recovery.Damaged, 5), intact}, on(1)},
+		{"more, but no keys", []Server{noKeys, intact}, on(1)},
+		{"an observer with more", []Server{observer, empty, intact}, alone},
+		{"no quorum runs", []Server{waiting(1, recovery.Damaged, 5), observer}, alone},
+		{"an ordinary election", []Server{intact, waiting(2, recovery.Intact, 4)}, none},
+		{"accepted already", []Server{pending, empty}, none},
+		{"accepted before a later recovery", []Server{pending, later}, on(1)},
+		{"a quorum with ZooKeeper",
+			[]Server{intact, empty, {Address: "z", ID: new(int64(3)), Role: Looking}}, none},
 	} {
-		r := Report{Servers: tt.servers}
-		r.adviseRecovery(r.problem)
-		require.Len(t, r.Problems, 1, tt.name)
-		want := "has the highest zxid"
-		if tt.want == "none" {
-			want = "need no recovery"
-		} else if tt.want != "" {
-			want = "^" + tt.want + " has the most data.*: zebu recover --accept-loss --config /" + tt.want + "$"
-		}
-		assert.Regexp(t, want, r.Problems[0], tt.name)
+		lines := strings.Split(advice(tt.servers...), "\n")
+		assert.Regexp(t, tt.want, lines[len(lines)-1], tt.name)
 	}
 }
 
 func TestAdviceIfNoServerHasData(t *testing.T) {
-	voter := func(address string, r reported) Server {
-		r.Voter, r.Voters, r.Command = true, 3, "zebu recover --accept-loss "+address
-		return Server{Address: address, Role: Looking, remains: &r}
-	}
-	advice := func(servers ...Server) string {
-		r := Report{Servers: servers}
-		r.adviseRecovery(r.problem)
-		return strings.Join(r.Problems, "\n")
-	}
-	waiting := reported{Waits: true, Empty: true}
-	fresh, b, c := voter("a", reported{}), voter("b", waiting), voter("c", waiting)
-	const want = "^a has no data, and no other server has any.* --accept-loss a$"
+	fresh := waiting(1, recovery.New, 0)
+	b, c := waiting(2, recovery.Empty, 0), waiting(3, recovery.Empty, 0)
+	const want = "^zk1 has no data, and no other server has any.* --accept-loss --data-dir /1$"
 	assert.Regexp(t, want, advice(fresh, b, c))
-	assert.Regexp(t, want, advice(voter("a", waiting), b, c))
+	assert.Regexp(t, want, advice(waiting(1, recovery.Empty, 0), b, c))
 	assert.Empty(t, advice(fresh, b), "the command refuses while a voter may have data")
-	assert.Regexp(t, "--accept-loss d$", advice(fresh, voter("d", reported{Waits: true})))
+	assert.Regexp(t, "--accept-loss --data-dir /2$", advice(fresh, waiting(2, recovery.Damaged, 0)))
 }
 
 func member(id proto.ServerID, role status.Mode, r reported) Server {
