@@ -99,8 +99,7 @@ func (e *Election) supportsCandidate(n *proto.Notification) bool {
 func (e *Election) answerNonVoter(now proto.Millis, from proto.ServerID, n *proto.Notification) {
 	// An observer withholds its vote while it believes that this server has another history.
 	// After a recovery that can be out of date, and an answer corrects it.
-	// zebu 0.3.0, which sends no Recovery, forgets such a server only after a time without messages.
-	withholdsVote := n.Leader == proto.NoServer && n.Recovery.Exists
+	withholdsVote := n.Leader == proto.NoServer
 	if n.Heartbeats && !withholdsVote && n.State != proto.Looking && e.state != proto.Looking {
 		return // it only announces heartbeats, and two observers must not answer each other
 	}

@@ -396,9 +396,6 @@ func TestObserverThatWithholdsItsVoteIsAnswered(t *testing.T) {
 		s.Ready()
 		n := proto.Notification{State: proto.Observing, Leader: leader, Heartbeats: true}
 		assert.NoError(t, s.Recv(1, 4, &n))
-		assert.Empty(t, s.receivers(), "receivers, if the observer is zebu 0.3.0")
-		n.Recovery.Exists = true
-		assert.NoError(t, s.Recv(1, 4, &n))
 		assert.Equal(t, want, s.receivers(), "receivers, if the observer names %d", leader)
 	}
 }
