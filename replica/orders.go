@@ -76,8 +76,9 @@ func (a adminActions) route(c *etcdcalls.Call) {
 	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
 		c.Text = adminaction.Encode(adminaction.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
-				"actions: it runs ZooKeeper or zebu up to 0.3.0, or it is an observer master. "+
-				"Use a voter, and restart an old leader so that another server leads", a.leaderID),
+				"actions: it runs ZooKeeper, or it is an observer master. "+
+				"Use a voter, and restart a ZooKeeper leader so that another server leads",
+				a.leaderID),
 		})
 		a.r.kv.Finish(c, nil)
 	default:

@@ -93,10 +93,11 @@ func TestStatusShowsExpiry(t *testing.T) {
 		NotAfter:  time.Now().Add(84 * time.Hour),
 	})
 	files := certstest.Dir(t, certstest.Client(t, root, "joe"), root)
+	const overdue = "zk_tls_overdue_certificates\t1\nzk_tls_expires_in_days\t"
 	for mntr, want := range map[string]string{
-		tooltest.ApacheMntr:           "ADDR 3 - - warning: ADDR: a certificate expires within 14 days",
-		"zk_tls_expires_in_days\t0\n": "ADDR 0 - - warning: ADDR: a certificate expires within 24 hours",
-		"zk_tls_expires_in_days\t-1\nzk_quorum_tls_enabled\t0\nzk_quorum_plain_text_peer_ids\t1,3\n": "ADDR -1 false 1,3 " +
+		tooltest.ApacheMntr: "ADDR 3 - - warning: ADDR: a certificate expires within 14 days",
+		overdue + "0\n":     "ADDR 0 - - warning: ADDR: a certificate expires within 24 hours",
+		overdue + "-1\nzk_quorum_tls_enabled\t0\nzk_quorum_plain_text_peer_ids\t1,3\n": "ADDR -1 false 1,3 " +
 			"warning: ADDR: a certificate has expired",
 	} {
 		plain := tooltest.FakeServer(t, tooltest.Words{"srvr": tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x5"), "mntr": mntr})

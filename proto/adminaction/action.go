@@ -158,7 +158,7 @@ type Answer struct {
 	// Ephemerals is the number of that session's ephemeral nodes, and Paths has the first few.
 	Ephemerals int      `json:"ephemerals,omitempty"`
 	Paths      []string `json:"paths,omitempty"`
-	// NotObeying are the connected members that run ZooKeeper or an older zebu.
+	// NotObeying are the connected members that run ZooKeeper.
 	NotObeying []proto.ServerID `json:"notObeying,omitempty"`
 	// Unknown are the members without a link to the leader that are not known to obey.
 	Unknown []proto.ServerID `json:"unknown,omitempty"`

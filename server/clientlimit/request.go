@@ -107,7 +107,7 @@ func Warning(a adminaction.Answer) string {
 	var sentences []string
 	for _, id := range a.NotObeying {
 		sentences = append(sentences, "Server "+journal.ServerName(id)+" does not enforce admin "+
-			"actions, because it runs ZooKeeper or zebu up to 0.3.0.")
+			"actions, because it runs ZooKeeper.")
 	}
 	for _, id := range a.Unknown {
 		sentences = append(sentences, "Server "+journal.ServerName(id)+" may not enforce this: "+

@@ -149,7 +149,7 @@ func askOthers[T any](c *console, r *request, route string, limit int64) ([]answ
 
 var (
 	errNoAdminServer = errors.New("it advertises no AdminServer that this server can reach. It " +
-		"may be down, run Apache ZooKeeper or an older zebu, or have " +
+		"may be down, run Apache ZooKeeper, or have " +
 		"admin.serverAddress=127.0.0.1 or admin.enableServer=false")
 	errDown     = errors.New("it is down or unreachable from this server")
 	errRefused  = errors.New("it refuses you. Sign in with its password of super")

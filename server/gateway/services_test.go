@@ -351,7 +351,7 @@ func TestMetrics(t *testing.T) {
 	resp := must.Get(http.Get("http://" + s.addr + "/metrics"))(t)
 	text := must.Get(readAll(resp.Body))(t)
 	for _, line := range []string{
-		"# TYPE etcd_debugging_lease_granted_total counter", "# HELP etcd_debugging_lease_total Deprecated: etcd has no such metric. Number of leases.",
+		"# TYPE etcd_debugging_lease_granted_total counter", "# HELP etcd_debugging_lease_total Number of leases. etcd has no such metric.",
 		"test_node 1", "etcd_server_has_leader 1", "etcd_server_is_leader 1",
 		`grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`,
 		`grpc_server_started_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 0`,

@@ -102,7 +102,7 @@ func (e *Etcd) leaseGauges() []EtcdGauge {
 	return []EtcdGauge{
 		{
 			Name:  "etcd_debugging_lease_total",
-			Help:  "Deprecated: etcd has no such metric. Number of leases.",
+			Help:  "Number of leases. etcd has no such metric.",
 			Value: int64(e.Leases),
 		},
 		{

@@ -69,7 +69,7 @@ func (s *Set) logCommitMode(id proto.ServerID) {
 		reason = "the follower and the leader alone are not a quorum"
 	case learner.extensions&proto.ExtEarlyCommit == 0:
 		reason = "the follower has observerMasterPort or zebu.earlyCommit=false, or runs " +
-			"ZooKeeper or an older zebu"
+			"ZooKeeper"
 	case isTooNear && roundTrip == 0:
 		reason = "the round trip is unknown; if the members are far apart, set zebu.earlyCommit=true"
 	case isTooNear:

@@ -97,8 +97,7 @@ func (c *Command) send(
 		return false, fmt.Errorf("HTTP status %d: this is not a response from an AdminServer",
 			resp.StatusCode)
 	case strings.HasPrefix(head.Error, "Unknown command"):
-		return false, errors.New("it does not support admin actions: it runs ZooKeeper, or zebu " +
-			"0.3.0 or earlier")
+		return false, errors.New("it does not support admin actions: it runs ZooKeeper")
 	case head.Error != "":
 		return resp.StatusCode == http.StatusConflict, errors.New(terminal.Line(head.Error))
 	}

@@ -110,7 +110,7 @@ func TestMetricsAndSettings(t *testing.T) {
 		{"open_file_descriptor_count=76 max_file_descriptor_count=100", manyFiles, "76 of 100"},
 		{"etcd_mvcc_db_total_size_in_use_in_bytes=9 etcd_server_quota_backend_bytes=10", etcdQuota, "90%"},
 		{"maxClientCnxns=3", manyConnections, "127.0.0.1 uses 3 of 3"},
-		{"tls_expires_in_days=13", certificateExpiry, "14 days"},
+		{"tls_expires_in_days=13 tls_overdue_certificates=1", certificateExpiry, "14 days"},
 		{"tls_expires_in_days=0 tls_overdue_certificates=1", certificateExpiry, "24 hours"},
 		{"tls_expires_in_days=-1", certificateExpiry, "has expired"},
 		{"max_node_children_watch_count=1000", manyWatchers, "1000 watches"},

@@ -140,12 +140,11 @@ func (s *Server) repeats(warning string) bool {
 
 func (all *findings) checkCertificates(s *Server) {
 	days, ok := s.metrics.Int("tls_expires_in_days")
-	overdue, isCounted := s.metrics.Int("tls_overdue_certificates") // older servers lack it
 	switch {
 	case !ok:
 	case days < 0:
 		all.add(certificateExpiry, "a certificate of %s has expired", s.Addr)
-	case isCounted && overdue == 0:
+	case s.metric("tls_overdue_certificates") == 0:
 	case days == 0:
 		all.add(certificateExpiry, "a certificate of %s expires within 24 hours", s.Addr)
 	case days < expiryWarningDays:

@@ -52,8 +52,8 @@ func tlsFrom(v fourletter.Values) *tlsStatus {
 	if !ok {
 		return nil
 	}
-	overdue, isCounted := v.Int("tls_overdue_certificates") // older servers lack it
-	t := &tlsStatus{ExpiresInDays: days, isFresh: isCounted && overdue == 0}
+	overdue, _ := v.Int("tls_overdue_certificates")
+	t := &tlsStatus{ExpiresInDays: days, isFresh: overdue == 0}
 	if enabled, ok := v.Int("quorum_tls_enabled"); ok {
 		t.SSLQuorum = new(enabled == 1)
 	}

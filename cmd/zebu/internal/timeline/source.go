@@ -55,7 +55,7 @@ func Members(t *connect.Target, members []connect.Member) (all []Source) {
 	return all
 }
 
-var errNoRoute = errors.New("it records no events: it is Apache ZooKeeper, etcd or an earlier zebu")
+var errNoRoute = errors.New("it records no events: it is Apache ZooKeeper or etcd")
 
 func get(
 	ctx context.Context, t *connect.Target, url string, q journal.Query,

@@ -85,8 +85,7 @@ func (e *TrafficError) Error() string {
 	return "no server returned traffic data:\n  " + strings.Join(lines, "\n  ")
 }
 
-var errNoRoute = errors.New("it does not measure traffic: it is Apache ZooKeeper, etcd or an " +
-	"older zebu")
+var errNoRoute = errors.New("it does not measure traffic: it is Apache ZooKeeper or etcd")
 
 func getTraffic(
 	ctx context.Context, t *connect.Target, m *connect.Member, since time.Duration,
