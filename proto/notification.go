@@ -84,7 +84,7 @@ type Notification struct {
 	// Heartbeats says that the sender exchanges a [Heartbeat] with servers that say so too. It
 	// follows History.
 	Heartbeats bool
-	// Recovery comes last. Releases up to 0.3.0 do not send it.
+	// Recovery comes last. ZooKeeper does not send it.
 	Recovery SenderRecovery
 }
 

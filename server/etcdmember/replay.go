@@ -31,7 +31,7 @@ type report struct {
 	Checkpoint   uint64         `json:"checkpoint,string"`
 	Incomparable bool           `json:"incomparable,omitempty"`
 	Error        string         `json:"error,omitempty"`
-	Flags        *etcddir.Flags `json:"flags,omitempty"` // nil in zebu 0.6.0
+	Flags        *etcddir.Flags `json:"flags,omitempty"`
 }
 
 // replay applies etcd's log to an open import, and compares it with the checkpoints in that log.

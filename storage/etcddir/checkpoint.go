@@ -23,7 +23,7 @@ type Checkpoint struct {
 	Import uint64 // the id of the import on the member where the command runs
 	Voters int
 	// Members is etcd's own list. Flags are those of the zebu that waits on the member where the
-	// command runs, if there is one. zebu 0.6.0 sets neither.
+	// command runs, if there is one. A checkpoint that 0.6.0 has logged has neither.
 	Members map[uint64]Member `json:",omitempty"`
 	Flags   *Flags            `json:",omitempty"`
 	State

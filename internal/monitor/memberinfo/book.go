@@ -44,8 +44,7 @@ func (b *Book) Own() string {
 	return b.own
 }
 
-// Hear records the announcement in a heartbeat, if c has the sender. An earlier version of zebu
-// sends an empty one.
+// Hear records the announcement in a heartbeat, if c has the sender. It may be empty.
 func (b *Book) Hear(c *quorum.Config, from proto.ServerID, text string) {
 	if c.Member(from) == nil || len(text) > maxAnnouncement {
 		return

@@ -16,7 +16,7 @@ import (
 // which every kind of leader accepts. This has three effects:
 //
 //   - The server that had the session applies the claim before it serves in a later epoch, and then
-//     closes the old connection. ZooKeeper and older releases make no claims, so any transaction of
+//     closes the old connection. ZooKeeper makes no claims, so any transaction of
 //     the session that came through another server has the same effect.
 //   - All transactions of the session's earlier connections come before the claim. So they cannot
 //     be mistaken for requests of the new connection, which may use the same cxids.

@@ -5,9 +5,10 @@ import "zebu/proto"
 // A new leader extends all etcd leases by a margin. That gives clients time to reach it, and covers
 // the time that a response takes to reach its client.
 //
-// Leaders of release 0.1.0 respond to keepalives without asking a quorum, and may continue for
-// syncLimit plus a tick after losing their quorum. So if the previous leader was of that release,
-// or is unknown, the margin lasts until that leader has certainly stopped.
+// A leader that responds to keepalives without asking a quorum may continue for syncLimit plus a
+// tick after losing its quorum. So unless the previous leader is known to have asked one, the
+// margin lasts until that leader has certainly stopped. That is not known with
+// zebu.fastFailover=false, or after a skipped epoch.
 
 const (
 	// minMargin is the shortest extension of leases by a new leader. It lets clients find that

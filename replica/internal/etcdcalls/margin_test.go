@@ -21,13 +21,13 @@ func TestMarginIsShortOnlyAfterLeadersThatAskAQuorum(t *testing.T) {
 		epoch  proto.Epoch
 		want   proto.Millis
 	}{
-		"the first epoch":       {nil, 1, minMargin},
-		"after a restart":       {nil, 5, long},
-		"a known leader":        {[]service{{0, 4, true}}, 5, minMargin},
-		"an old release":        {[]service{{0, 4, false}}, 5, long},
-		"a leader in between":   {[]service{{0, 3, true}}, 5, long},
-		"an old release before": {[]service{{0, 3, false}, {now - 3000, 4, true}}, 5, long - 3000},
-		"only a link was lost":  {[]service{{0, 4, true}, {now - 1, 4, true}}, 5, minMargin},
+		"the first epoch":      {nil, 1, minMargin},
+		"after a restart":      {nil, 5, long},
+		"a known leader":       {[]service{{0, 4, true}}, 5, minMargin},
+		"no quorum asked":      {[]service{{0, 4, false}}, 5, long},
+		"a leader in between":  {[]service{{0, 3, true}}, 5, long},
+		"none asked before":    {[]service{{0, 3, false}, {now - 3000, 4, true}}, 5, long - 3000},
+		"only a link was lost": {[]service{{0, 4, true}, {now - 1, 4, true}}, 5, minMargin},
 	} {
 		m := newLeaseMargin(Options{Tick: 2000, SyncLimit: 5})
 		require.EqualValues(t, long, m.at(now), "a standalone server")

@@ -54,7 +54,7 @@ type DiskFacts struct {
 	Durable proto.Zxid // the end of the log on disk
 	Behind  bool       // a quorum of other servers is ahead of this member's disk
 	// ElectionKeepsClients says that other servers keep their clients if this member ends its role.
-	// ZooKeeper and older zebu releases close all connections in an election.
+	// ZooKeeper closes all connections in an election.
 	ElectionKeepsClients bool
 }
 

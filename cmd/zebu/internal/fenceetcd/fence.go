@@ -243,7 +243,7 @@ func (j *job) checkAlarms(v *voter) (isFenced bool, _ error) {
 	return len(resp.GetAlarms()) > 0, err
 }
 
-// firstPartTimeout is how long a server may prepare a snapshot. zebu 0.3.0 builds the file first.
+// firstPartTimeout is how long a server may prepare a snapshot before it sends any of it.
 const firstPartTimeout = 10 * time.Minute
 
 // download fails if the server stops sending for the time limit. Until the first part, its answers
