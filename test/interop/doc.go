@@ -2,7 +2,7 @@
 // subdirectories need the level all. They compare zebu with Apache ZooKeeper and etcd, and use the
 // clients of both:
 //
-//   - backup: zebu backup and zebu restore; going back to the previous release
+//   - backup: zebu backup and zebu restore; the backups of all releases
 //   - clickhouse: ClickHouse's client, and Keeper's dialect in ensembles
 //   - clients: the client protocol, the command line clients, zebu copy
 //   - datadir: data directories that ZooKeeper and zebu open in turn

@@ -24,9 +24,6 @@ var Releases = []Release{
 	{"0.9.0", "86b7fbfb718f63aee70c313ab127b86799d411b1"},
 }
 
-// PreviousZebu returns zebu 0.1.0.
-func PreviousZebu(ctx context.Context) (*Zebu, error) { return Releases[0].Build(ctx) }
-
 // Build returns the program of the release. The first call builds it from the history of this
 // repository, and keeps it in the cache. It needs git and tar.
 func (r Release) Build(ctx context.Context) (*Zebu, error) {
