@@ -44,43 +44,26 @@ func TestIndexHasAllPages(t *testing.T) {
 		require.NoError(t, err)
 		for _, page := range pages {
 			name := folder + filepath.Base(page)
-			hasMoved := strings.HasPrefix(prose(t, page), "# This page has moved")
-			if name != "README.md" && !hasMoved && !strings.Contains(index, "]("+name) {
+			if name != "README.md" && !strings.Contains(index, "]("+name) {
 				t.Errorf("docs/README.md does not link to %s", name)
 			}
 		}
 	}
 }
 
-// releasedLinks are the places in docs that released programs and their files name. A renamed
-// section keeps its old anchor as an HTML element.
-const releasedLinks = `
-	backup.md bitnami.md#moving-an-etcd-of-several-members bitnami.md#zookeeper
-	cli.md#servers-and-credentials clickhouse.md#the-path-keeper compatibility.md copy.md
-	discovery.md etcd.md history.md incidents.md install.md#containers kafka.md monitoring.md
-	operations.md operations.md#changing-an-ensemble operations.md#settings production.md
-	protocol/election.md#quorums recovery.md recovery.md#a-member-stays-outside
-	recovery.md#the-znodes-differ recovery.md#there-is-no-leader reference/adminserver.md
-	reference/adminserver.md#the-local-socket reference/adminserver.md#viewers
-	reference/adminserver.md#who-may-do-what reference/charts.md#scaling
-	reference/charts.md#what-is-not-supported reference/compatibility.md
-	reference/limits.md#what-a-client-gets reference/metrics.md
-	reference/migration.md#moving-to-zebus-own-unit
-	reference/recipes.md#the-end-of-sequence-numbers reference/recipes.md#the-end-of-versions
-	reference/resources.md#snapshots reference/servers.md#many-observers
-	reference/servers.md#starting-a-server reference/servers.md#two-servers-and-an-oracle
-	reference/tls.md#key-stores-and-trust-stores reference/tls.md#revocation-lists
-	reference/tls.md#tls-between-servers replace-zookeeper.md#going-back security.md#certificates
-	sites.md#keeping-the-leader-near-the-clients sizing.md#disk
-	troubleshooting.md#zebudigestmismatch`
-
+// TestReleasedLinksKeepWorking checks the places in docs to which the messages, alerts and manual of
+// the latest release link. The file lists each page, followed by its anchors. A section that was
+// renamed or removed keeps its anchor as an HTML element.
 func TestReleasedLinksKeepWorking(t *testing.T) {
-	for link := range strings.FieldsSeq(releasedLinks) {
-		page, anchor, hasAnchor := strings.Cut(link, "#")
-		path := filepath.Join(root, "docs", page)
-		isAlias := strings.Contains(prose(t, path), `<a id="`+anchor+`"></a>`)
-		if hasAnchor && !isAlias && !slices.Contains(sections(t, path), "#"+anchor) {
-			t.Errorf("docs/%s has no section %s", page, anchor)
+	var page, text string
+	var anchors []string
+	for word := range strings.FieldsSeq(prose(t, "testdata/released-links.txt")) {
+		id, isAnchor := strings.CutPrefix(word, "#")
+		if !isAnchor {
+			page = filepath.Join(root, "docs", word)
+			text, anchors = prose(t, page), sections(t, page)
+		} else if !slices.Contains(anchors, word) && !strings.Contains(text, `<a id="`+id+`">`) {
+			t.Errorf("%s has no section %s", page, word)
 		}
 	}
 }
