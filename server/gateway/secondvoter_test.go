@@ -1,25 +1,40 @@
-package gateway
+package gateway_test
 
 import (
 	"context"
 	"testing"
-	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"github.com/stretchr/testify/assert"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"zebu/quorum"
+	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
+	"zebu/test/harness/must"
 )
 
-func TestChangeWaitsForAPendingOne(t *testing.T) {
-	pending := status.Error(codes.Unavailable, "zebu: another reconfiguration is in progress")
-	uncertain := status.Error(codes.Unavailable, "etcdserver: leader changed")
-	results := []error{pending, uncertain, nil}
-	change := func(context.Context, int) (int, error) {
-		err := results[0]
-		results = results[1:]
-		return 0, err
+// unfollowedNode is a leader that no other server follows, so it can only remove members.
+type unfollowedNode struct{ *gatewaytest.Node }
+
+func (n unfollowedNode) Reconfigure(ctx context.Context, joining, leaving string) (string, error) {
+	if joining != "" {
+		return "", rpctypes.ErrGRPCUnhealthy
 	}
-	s := &clusterServer{&Server{Options: Options{RequestTimeout: time.Minute}}}
-	if _, err := afterPendingChange(t.Context(), s, change, 0); err != uncertain {
-		t.Errorf("%v: only a change that was refused may be repeated", err)
-	}
+	return n.Node.Reconfigure(ctx, joining, leaving)
+}
+
+// startedMembers is the membership of a cluster with etcd's flags, whose members have all started.
+type startedMembers struct{ gateway.Membership }
+
+func (startedMembers) ClusterID() uint64                  { return 1 }
+func (startedMembers) Describe(*quorum.Member) *pb.Member { return &pb.Member{Name: "started"} }
+
+func TestSecondVoterThatDoesNotFollowStaysALearner(t *testing.T) {
+	const lines = "server.1=192.0.2.1:2888:3888\nserver.2=192.0.2.2:2888:3888:observer\nversion=0"
+	config := must.Get(quorum.ParseConfig(lines))(t)
+	node := unfollowedNode{newNode(t, gatewaytest.Options{Config: config})}
+	c := startInside(t, node, gateway.Options{Membership: startedMembers{}}).client(t)
+	assert.ErrorIs(t, errorOf(c.MemberPromote(testContext(t), 2)), rpctypes.ErrMemberLearnerNotReady)
+	assert.Same(t, config, node.Status().Config)
 }

@@ -16,8 +16,8 @@ import (
 // which every kind of leader accepts. This has three effects:
 //
 //   - The server that had the session applies the claim before it serves in a later epoch, and then
-//     closes the old connection. ZooKeeper makes no claims, so any transaction of
-//     the session that came through another server has the same effect.
+//     closes the old connection. ZooKeeper makes no claims, so any transaction of the session
+//     that came through another server has the same effect.
 //   - All transactions of the session's earlier connections come before the claim. So they cannot
 //     be mistaken for requests of the new connection, which may use the same cxids.
 //   - The commit shows that a quorum still followed the leader after it renewed the session. That

@@ -51,8 +51,8 @@ func TestIndexHasAllPages(t *testing.T) {
 	}
 }
 
-// TestReleasedLinksKeepWorking checks the places in docs to which the messages, alerts and manual of
-// the latest release link. The file lists each page, followed by its anchors. A section that was
+// TestReleasedLinksKeepWorking checks the places in docs to which the messages, alerts and manual
+// of the latest release link. The file lists each page, followed by its anchors. A section that was
 // renamed or removed keeps its anchor as an HTML element.
 func TestReleasedLinksKeepWorking(t *testing.T) {
 	var page, text string

@@ -32,7 +32,7 @@ func TestRecoveryIsNotAdvisedWithDamagedKeys(t *testing.T) {
 	assert.Regexp(t, "(?m)^zk2 has the most data", advice(noKeys, waiting(2, recovery.Intact, 5)))
 }
 
-// Without a standing, the zxid of a member that does not serve may be that of empty or corrupt data.
+// Without a standing, the zxid of a member that does not serve may be that of corrupt data.
 func TestRecoveryIsNotAdvisedOnAMemberWithoutAStanding(t *testing.T) {
 	for _, r := range []*reported{nil, {Zxid: 2 << 32}} {
 		unknown := Server{Address: "a", Role: Looking, remains: r}
