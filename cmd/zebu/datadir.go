@@ -12,9 +12,10 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/internal/text/ui"
 	"zebu/storage"
+	"zebu/storage/convert"
 	"zebu/storage/datadir"
-	"zebu/storage/dump"
 	"zebu/storage/inuse"
+	"zebu/storage/purge"
 	"zebu/storage/repair"
 )
 
@@ -90,7 +91,7 @@ configuration.`,
 			if err != nil {
 				return err
 			}
-			return dump.ForZooKeeper(output.results(cmd), cfg, args[0])
+			return convert.ForZooKeeper(output.results(cmd), cfg, args[0])
 		},
 	}
 	config.add(cmd)
@@ -182,7 +183,7 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 			if err != nil {
 				return err
 			}
-			return dump.FromEtcd(output.results(cmd), cfg, args[0], args[1])
+			return convert.FromEtcd(output.results(cmd), cfg, args[0], args[1])
 		},
 	}
 	config.add(cmd)
@@ -241,9 +242,9 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 				}
 			}
 			if kept {
-				return dump.PurgeKept(output.results(cmd), opt, dryRun)
+				return purge.PurgeKept(output.results(cmd), opt, dryRun)
 			}
-			return dump.Purge(output.results(cmd), opt, keep, dryRun)
+			return purge.Purge(output.results(cmd), opt, keep, dryRun)
 		},
 	}
 	config.add(cmd)

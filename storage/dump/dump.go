@@ -1,6 +1,5 @@
 // Package dump works on the files of a server, without the server. It prints, checks and compares
-// snapshots and transaction logs, lists the changes of a path, and cleans up and converts data
-// directories.
+// snapshots and transaction logs, and lists the changes of a path.
 package dump
 
 import (

@@ -1,4 +1,5 @@
-package dump
+// Package purge removes old files from a data directory for 'zebu datadir', and prints their names.
+package purge
 
 import (
 	"errors"

@@ -1,4 +1,6 @@
-package dump
+// Package convert turns the data of a stopped server into a data directory for Apache ZooKeeper,
+// and etcd's data into one for zebu.
+package convert
 
 import (
 	"errors"
