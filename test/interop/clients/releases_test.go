@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/conf/zkreleases"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
-	"zebu/server/configcheck"
 	"zebu/test/harness/level"
 	"zebu/test/harness/must"
 	"zebu/test/harness/peers"
@@ -135,7 +135,7 @@ func exchanges(name string, lines []string) map[string]string {
 	return all
 }
 
-// explanations match the differences that each row of [configcheck.Changes] stands for. A difference
+// explanations match the differences that each row of [zkreleases.Changes] stands for. A difference
 // has the form "case: request #n | ZooKeeper's result | zebu's result".
 var explanations = map[string]string{
 	"event permissions": `^permissions: events with permission (0|2|4|8|16) .*\| event .* \| xid`,
@@ -170,10 +170,10 @@ func TestDifferencesByRelease(t *testing.T) {
 			properties := slices.Clone(peertest.Properties)
 			var named []*regexp.Regexp
 			eventsLackZxid := false
-			for _, c := range configcheck.ChangesAfter(version) {
+			for _, c := range zkreleases.ChangesAfter(version) {
 				eventsLackZxid = eventsLackZxid || c.Name == "watches"
-				if c.Name == configcheck.ExistsChange.Name {
-					properties = append(properties, configcheck.ExistsKey+"=true")
+				if c.Name == zkreleases.ExistsChange.Name {
+					properties = append(properties, zkreleases.ExistsKey+"=true")
 				} else {
 					require.Contains(t, explanations, c.Name)
 					named = append(named, regexp.MustCompile(explanations[c.Name]))
@@ -202,7 +202,7 @@ func TestFirstReleasesOfSettings(t *testing.T) {
 	for version := range strings.SplitSeq(*comparedReleases, ",") {
 		classes := classText(t, version)
 		for _, v := range conf.Default().Values() {
-			since, _ := configcheck.FirstRelease(v.Key)
+			since, _ := zkreleases.FirstRelease(v.Key)
 			// Some names are put together at run time. 'zebu migrate' sets the other two itself.
 			if strings.Contains(newest, v.Key) && v.Key != "admin.enableServer" && v.Key != "snapshot.trust.empty" {
 				assert.Equal(t, !strings.Contains(classes, v.Key), since.Lacks(version), "%s lacks %s", version, v.Key)

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/conf/zkreleases"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server/configcheck"
 )
 
 const maxClockDifference = time.Second
@@ -46,7 +46,7 @@ var (
 	changedBehaviour = rule{Note, "migration", "Check that clients and monitoring do not depend " +
 		"on the old behaviour. See docs/reference/migration.md#differences-by-release."}
 	stricterExists = rule{Note, "migration", "'zebu migrate' keeps the old behaviour. For a " +
-		"manual migration, add " + configcheck.ExistsKey + "=true to zoo.cfg."}
+		"manual migration, add " + zkreleases.ExistsKey + "=true to zoo.cfg."}
 	newerSetting = rule{Warning, "migration", "These settings affect access or membership. " +
 		"Remove them before the migration, and add them afterwards if you want them."}
 	vendorSetting = rule{Warning, "migration", "These settings affect access or membership, so " +
@@ -251,10 +251,10 @@ func (all *findings) checkReleases(state *State) {
 	}
 	slices.Sort(versions)
 	for _, version := range slices.Compact(versions) {
-		for _, c := range configcheck.ChangesAfter(version) {
+		for _, c := range zkreleases.ChangesAfter(version) {
 			switch {
 			case slices.Contains(texts, c.Text):
-			case c.Name != configcheck.ExistsChange.Name:
+			case c.Name != zkreleases.ExistsChange.Name:
 				all.add(changedBehaviour, "unlike in %s, %s", version, c.Text)
 			case state.config == nil || !state.config.Tree.SkipExistsACL:
 				all.add(stricterExists, "unlike in %s, %s", version, c.Text)
@@ -264,9 +264,9 @@ func (all *findings) checkReleases(state *State) {
 		if state.config == nil {
 			continue
 		}
-		for _, s := range configcheck.NewerSettings(state.config, version) {
+		for _, s := range zkreleases.NewerSettings(state.config, version) {
 			switch {
-			case s.Effect == configcheck.OnTuning:
+			case s.Effect == zkreleases.OnTuning:
 				all.add(configWarning, "%v", s)
 			case hasVendorBuild: // the members share their settings
 				all.add(vendorSetting, "%s", s.ForVendor())

@@ -12,6 +12,7 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
 	"zebu/conf/checklist"
+	"zebu/conf/zkreleases"
 	"zebu/internal/text/terminal"
 	"zebu/internal/text/ui"
 	"zebu/quorum"
@@ -77,7 +78,7 @@ func newState(e *statusreport.Report) *State {
 			Zxid:          s.LastZxid,
 			Outstanding:   *s.Outstanding,
 			id:            s.ID,
-			isVendorBuild: configcheck.IsVendorBuild(s.Version),
+			isVendorBuild: zkreleases.IsVendorBuild(s.Version),
 		}
 		if s.Lag != nil {
 			server.Lag = *s.Lag

@@ -11,16 +11,16 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
+	"zebu/conf/zkreleases"
 	"zebu/internal/client/fourletter"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/server/configcheck"
 	"zebu/storage"
 	"zebu/storage/dump"
 )
 
 const (
-	wordsKey = configcheck.WordsKey
+	wordsKey = zkreleases.WordsKey
 	// words34 is its default, without the commands that show sessions and paths despite ACLs.
 	words34 = "conf,crst,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,stmk,wchs"
 
@@ -36,7 +36,7 @@ func is34(version string) bool { return fourletter.IsBefore(version, 5, 0) }
 // difference.
 func (e *examination) adaptToRelease(m members) (err error) {
 	e.Version = statusreport.ShortVersion(m.own().Version)
-	e.IsVendorBuild = configcheck.IsVendorBuild(m.own().Version)
+	e.IsVendorBuild = zkreleases.IsVendorBuild(m.own().Version)
 	switch {
 	case strings.HasPrefix(e.Version, "3."):
 	case serves(m.own()):
@@ -46,9 +46,9 @@ func (e *examination) adaptToRelease(m members) (err error) {
 		e.refuse("cannot determine ZooKeeper's release, because it is %s: retry when it serves",
 			m.own().Role)
 	}
-	for _, s := range configcheck.NewerSettings(e.cfg, e.Version) {
+	for _, s := range zkreleases.NewerSettings(e.cfg, e.Version) {
 		switch {
-		case s.Effect == configcheck.OnTuning:
+		case s.Effect == zkreleases.OnTuning:
 			e.note("%v", s)
 		case e.IsVendorBuild:
 			e.refuse("%s: keep it, check that this build does, and migrate by hand", s.ForVendor())
@@ -60,8 +60,8 @@ func (e *examination) adaptToRelease(m members) (err error) {
 		e.note("%s", doctor.Limits34)
 	}
 	e.keepExists()
-	for _, c := range configcheck.ChangesAfter(e.Version) {
-		if c.Name != configcheck.ExistsChange.Name {
+	for _, c := range zkreleases.ChangesAfter(e.Version) {
+		if c.Name != zkreleases.ExistsChange.Name {
 			e.note("unlike in %s, %s", e.Version, c.Text)
 		}
 	}
@@ -81,17 +81,17 @@ func (e *examination) isUnset(key string) bool {
 
 func (e *examination) keepExists() {
 	switch {
-	case !configcheck.ExistsChange.Since.Lacks(e.Version):
-	case e.isUnset(configcheck.ExistsKey):
-		e.Define = append(e.Define, configcheck.ExistsKey+"=true")
-		e.note("exists still needs no permission, as in %s (%s)", e.Version, configcheck.ExistsKey)
+	case !zkreleases.ExistsChange.Since.Lacks(e.Version):
+	case e.isUnset(zkreleases.ExistsKey):
+		e.Define = append(e.Define, zkreleases.ExistsKey+"=true")
+		e.note("exists still needs no permission, as in %s (%s)", e.Version, zkreleases.ExistsKey)
 	case !e.cfg.Tree.SkipExistsACL:
-		e.note("unlike in %s, %s", e.Version, configcheck.ExistsChange.Text)
+		e.note("unlike in %s, %s", e.Version, zkreleases.ExistsChange.Text)
 	}
 }
 
 func (e *examination) keepWords() {
-	allowsMost := is34(e.Version) || configcheck.WordsSince.Lacks(e.Version)
+	allowsMost := is34(e.Version) || zkreleases.WordsSince.Lacks(e.Version)
 	if allowsMost && e.isUnset(wordsKey) {
 		e.Define = append(e.Define, "zookeeper."+wordsKey+"="+words34)
 		e.note("the four-letter commands stay allowed, as in %s, except cons, dump, wchc and wchp, "+
@@ -118,8 +118,8 @@ func (e *examination) checkSnapshotOf34() {
 // standalone, and accept writes that the ensemble never sees.
 func (p *plan) checkRelease(c *conf.Config) error {
 	var lines []string
-	for _, s := range configcheck.NewerSettings(c, p.Version) {
-		if s.Effect == configcheck.OnMembership {
+	for _, s := range zkreleases.NewerSettings(c, p.Version) {
+		if s.Effect == zkreleases.OnMembership {
 			lines = append(lines, fmt.Sprintf("%s (%v)", s.Key, s.Source))
 		}
 	}
@@ -168,8 +168,8 @@ func (p *plan) rollbackNotes() (notes []string) {
 			"ZooKeeper will not use your changes to "+p.optionsFile()+", which is kept")
 	}
 	if c, err := p.load(); err == nil {
-		for _, s := range configcheck.NewerSettings(c, p.Version) {
-			if s.Effect == configcheck.OnAccess && s.Source.File == p.Config {
+		for _, s := range zkreleases.NewerSettings(c, p.Version) {
+			if s.Effect == zkreleases.OnAccess && s.Source.File == p.Config {
 				notes = append(notes, s.String())
 			}
 		}

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"zebu/conf"
+	"zebu/conf/zkreleases"
 	"zebu/internal/client/fourletter"
-	"zebu/server/configcheck"
 )
 
 const (
@@ -27,7 +27,7 @@ var storeExtensions = []string{".pem", ".jks", ".p12", ".bcfks"}
 
 // knows reports whether the old release reads a setting.
 func (p *plan) knows(key string) bool {
-	since, _ := configcheck.FirstRelease(key)
+	since, _ := zkreleases.FirstRelease(key)
 	return !since.Lacks(p.Version)
 }
 

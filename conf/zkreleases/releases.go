@@ -1,4 +1,6 @@
-package configcheck
+// Package zkreleases describes how the releases of Apache ZooKeeper differ: which settings each one
+// knows, and which behaviour has changed since.
+package zkreleases
 
 import (
 	"fmt"
