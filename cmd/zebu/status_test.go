@@ -97,8 +97,8 @@ func TestStatusShowsExpiry(t *testing.T) {
 	for mntr, want := range map[string]string{
 		tooltest.ApacheMntr: "ADDR 3 - - warning: ADDR: a certificate expires within 14 days",
 		overdue + "0\n":     "ADDR 0 - - warning: ADDR: a certificate expires within 24 hours",
-		overdue + "-1\nzk_quorum_tls_enabled\t0\nzk_quorum_plain_text_peer_ids\t1,3\n": "ADDR -1 false 1,3 " +
-			"warning: ADDR: a certificate has expired",
+		overdue + "-1\nzk_quorum_tls_enabled\t0\nzk_quorum_plain_text_peer_ids\t1,3\n": "ADDR " +
+			"-1 false 1,3 warning: ADDR: a certificate has expired",
 	} {
 		plain := tooltest.FakeServer(t, tooltest.Words{"srvr": tooltest.Srvr(tooltest.ZebuVersion, "leader", "0x5"), "mntr": mntr})
 		addr := certstest.Proxy(t, plain, certstest.ServerConfig(t, root, own))

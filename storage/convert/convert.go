@@ -1,5 +1,5 @@
 // Package convert turns the data of a stopped server into a data directory for Apache ZooKeeper,
-// and etcd's data into one for zebu.
+// and an etcd snapshot into one for zebu.
 package convert
 
 import (

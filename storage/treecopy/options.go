@@ -1,8 +1,6 @@
 package treecopy
 
-import (
-	"time"
-)
+import "time"
 
 // ACLPolicy selects how access control lists are copied.
 type ACLPolicy string
