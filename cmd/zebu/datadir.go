@@ -242,9 +242,9 @@ Exit codes: 0 success, 1 error, 2 invalid command line or configuration.`,
 				}
 			}
 			if kept {
-				return purge.PurgeKept(output.results(cmd), opt, dryRun)
+				return purge.Kept(output.results(cmd), opt, dryRun)
 			}
-			return purge.Purge(output.results(cmd), opt, keep, dryRun)
+			return purge.Snapshots(output.results(cmd), opt, keep, dryRun)
 		},
 	}
 	config.add(cmd)

@@ -47,7 +47,7 @@ func TestPowerCutInPurge(t *testing.T) {
 		})
 	}
 	needed := []string{"log.3", "log.4", "log.5", "snapshot.3", "snapshot.4", "snapshot.5"}
-	sweep(func() error { return Purge(out, opt, storage.MinRetain, false) },
+	sweep(func() error { return Snapshots(out, opt, storage.MinRetain, false) },
 		append([]string{filenames.BeforeRecovery + "7"}, needed...)...)
-	sweep(func() error { return PurgeKept(out, opt, false) }, needed...)
+	sweep(func() error { return Kept(out, opt, false) }, needed...)
 }

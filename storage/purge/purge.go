@@ -12,16 +12,16 @@ import (
 	"zebu/storage/repair"
 )
 
-// Purge removes all but the newest snapshots and their logs, and prints the names of the files.
-func Purge(w ui.Results, opt storage.Options, keep int, dryRun bool) error {
+// Snapshots removes all but the newest snapshots and their logs, and prints the names of the files.
+func Snapshots(w ui.Results, opt storage.Options, keep int, dryRun bool) error {
 	files := &verboseFS{FS: vfs.Guarded, w: w, dryRun: dryRun, removed: []string{}}
 	opt.FS = files
 	err := storage.PurgeFiles(opt, keep)
 	return files.finish(err)
 }
 
-// PurgeKept removes what the server has kept for the operator, and prints the names.
-func PurgeKept(w ui.Results, opt storage.Options, dryRun bool) error {
+// Kept removes what the server has kept for the operator, and prints the names.
+func Kept(w ui.Results, opt storage.Options, dryRun bool) error {
 	files := &verboseFS{FS: recursiveFS{vfs.Guarded}, w: w, dryRun: dryRun, removed: []string{}}
 	paths, err := repair.KeptFiles(opt.DataDir, opt.LogDir)
 	for _, path := range paths {
