@@ -287,7 +287,7 @@ func TestDiscoverReadsOnlyItsRules(t *testing.T) {
 		"/config/dubbo/T::.configurators":                        "{",
 		"/config/dubbo/S$N::.condition-router":                   `conditions: ["=> host != a"]`,
 		"/S%24N/providers/" + url.QueryEscape("dubbo://a:1/S$N"): "",
-		"/S$N/providers/" + url.QueryEscape("dubbo://b:1/S$N"):   "",
+		"/S%24N/providers/" + url.QueryEscape("dubbo://b:1/S$N"): "",
 		"/web/a": `{"address":"a","payload":{"metadata":{"dubbo.tag":"gray"}}}`,
 	} {
 		require.NoError(t, c.ensure(ctx, path.Dir(base+node)))

@@ -18,13 +18,13 @@ type Service struct {
 	name      string
 	listeners []func([]Instance)
 
-	stop           context.CancelFunc
-	instanceCaches []*cache
-	rulesOnce      sync.Once
-	ruleCaches     []*cache
+	stop          context.CancelFunc
+	instanceCache *cache
+	rulesOnce     sync.Once
+	ruleCaches    []*cache
 
 	changeMu   sync.Mutex           // held for a whole change, so that listeners get them in order
-	isLoaded   bool                 // all directories have been read once
+	isLoaded   bool                 // the instances have been read once
 	registered map[string]*Instance // by name of the node, before the rules are applied
 	rules      map[string]*Rule     // by path
 
@@ -66,23 +66,14 @@ func (r *Registry) Discover(
 	}
 	running, stop := context.WithCancel(context.Background())
 	s.stop = stop
-	dirs := []string{r.layout.dir(r.base, service)}
-	if r.layout == DubboServices && dubboDir(service) != service {
-		// Providers with an older version of this package do not escape the name.
-		dirs = append(dirs, path.Join(r.base, service, "providers"))
-	}
 	if r.layout == DubboServices {
 		s.rulesOnce.Do(s.watchRules)
 	}
 	o := cacheOptions{depth: 1, onComplete: func(c []Change) { s.changeInstances(running, c) }}
-	for _, dir := range dirs {
-		s.instanceCaches = append(s.instanceCaches, newCache(r.c, dir, o))
-	}
-	for _, c := range s.instanceCaches {
-		if err := c.Ready(ctx); err != nil {
-			s.Close()
-			return nil, fmt.Errorf("discover %q: %w", service, err)
-		}
+	s.instanceCache = newCache(r.c, r.layout.dir(r.base, service), o)
+	if err := s.instanceCache.Ready(ctx); err != nil {
+		s.Close()
+		return nil, fmt.Errorf("discover %q: %w", service, err)
 	}
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
@@ -135,7 +126,7 @@ func sameChoice(a, b Instance) bool {
 	return a.Disabled == b.Disabled && a.Weight == b.Weight && maps.Equal(a.Params, b.Params)
 }
 
-// changeInstances applies the changes in a directory of the service.
+// changeInstances applies the changes in the directory of the service.
 func (s *Service) changeInstances(ctx context.Context, changes []Change) {
 	parsed := make([]outcome[Instance], len(changes))
 	isDubbo := false
@@ -273,9 +264,7 @@ func (s *Service) matching(params map[string]string) []Instance {
 // Close stops the updates. The list can still be used.
 func (s *Service) Close() {
 	s.stop()
-	for _, c := range s.instanceCaches { // first, because they start the others
-		c.Close()
-	}
+	s.instanceCache.Close() // first, because it starts the others
 	for _, c := range s.ruleCaches {
 		c.Close()
 	}
