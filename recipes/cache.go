@@ -41,14 +41,17 @@ type Change struct {
 // go-zookeeper does not support persistent ones. Each cached node has a watch, which is set again
 // with every read. So the cache never misses the last state.
 //
+// Only a listing of its parent adds or removes a node below the root. So the cached children are
+// those of one moment, unless one of them disappeared before its first read.
+//
 // While no server can be reached, the copy stays unchanged. After the loss of a session, the cache
 // reads every node again.
 type cache struct {
 	client *Client
 	root   string
 	cacheOptions
-	changes []Change      // since the last call of onComplete
-	ready   chan struct{} // closed when everything has been read once
+	changes map[string]Change // by path: the difference since the last call of onComplete
+	ready   chan struct{}     // closed when everything has been read once
 	stop    context.CancelFunc
 	ended   chan struct{}
 
@@ -69,15 +72,15 @@ type cacheOptions struct {
 	depth    int                    // levels of nodes below the root that are cached; -1 for all
 	wanted   func(name string) bool // selects the nodes below the root; nil for all
 	onChange []func(Change)         // get every change, in order
-	// onComplete gets the changes below the root whenever all listed nodes have been read. Its
-	// first call precedes the return of Ready, and may have no changes.
+	// onComplete gets the changes below the root, one per path, whenever the cache has the data of
+	// all listed nodes. Ready waits for its first call, which may have no changes.
 	onComplete func([]Change)
 }
 
 // cached is a node with the names of its cached children.
 type cached struct {
 	node     Node
-	children map[string]bool
+	children map[string]bool // false for one that a read has not found, and that has no watch
 }
 
 // nodePart is a set of the parts of a node that must be read.
@@ -94,6 +97,7 @@ func newCache(client *Client, root string, o cacheOptions) *cache {
 		client:       client,
 		root:         path.Clean(root),
 		cacheOptions: o,
+		changes:      map[string]Change{},
 		ready:        make(chan struct{}),
 		ended:        make(chan struct{}),
 		nodes:        map[string]*cached{},
@@ -175,34 +179,28 @@ type partValue struct {
 	names []string
 }
 
-// maxPasses limits the search for a complete list, so that constant change cannot delay it forever.
-const maxPasses = 8
-
 func (c *cache) run(ctx context.Context) {
-	for isFirst := true; ; isFirst = false {
-		// The first pass may begin between the events of one transaction.
-		for pass, isComplete := 0, false; pass < 2 || (!isComplete && pass < maxPasses); pass++ {
-			var err error
-			if isComplete, err = c.refresh(ctx); err != nil {
-				return
-			}
-		}
-		if c.onComplete != nil && (isFirst || len(c.changes) > 0) {
-			c.onComplete(c.changes)
-			c.changes = nil
-		}
-		if isFirst {
-			close(c.ready)
-		}
-		if c.client.await(ctx, c.wake) != nil {
+	for isReady := false; c.client.await(ctx, c.wake) == nil; {
+		isComplete, err := c.refresh(ctx)
+		if err != nil {
 			return
+		}
+		if c.onComplete != nil && !isComplete {
+			continue // refresh has requested another listing
+		}
+		if c.onComplete != nil && (!isReady || len(c.changes) > 0) {
+			c.onComplete(c.takeChanges())
+		}
+		if !isReady {
+			isReady = true
+			close(c.ready)
 		}
 	}
 }
 
 // refresh reads the changed parts of all nodes and sets their watches again. Then it does that for
-// the new children, level by level. The result is not complete if a node has disappeared since its
-// parent was listed, because it may have a successor. It fails only if ctx or the client ends.
+// the new children, level by level. The result is not complete if a listed node has disappeared
+// before its first read. It fails only if ctx or the client ends.
 func (c *cache) refresh(ctx context.Context) (isComplete bool, err error) {
 	isComplete = true
 	c.dirtyMu.Lock()
@@ -219,7 +217,8 @@ func (c *cache) refresh(ctx context.Context) (isComplete bool, err error) {
 		for i, r := range reads {
 			parent, isGone := path.Dir(r.path), errors.Is(outcomes[i].err, zk.ErrNoNode)
 			if isGone && r.path != c.root && dirty[parent]&nodeChildren == 0 {
-				isComplete = false
+				_, wasRead := c.get(r.path)
+				isComplete = isComplete && wasRead
 				c.markDirty(parent, nodeChildren) // after a reconnect, its event can come much later
 			}
 			if r.part == data {
@@ -283,10 +282,13 @@ func (c *cache) applyData(ctx context.Context, p string, o outcome[partValue]) e
 	if !errors.Is(o.err, zk.ErrNoNode) {
 		return o.err
 	}
-	c.remove(p)
 	if p != c.root {
-		return nil // the watch of its parent reports when it exists again
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.nodes[path.Dir(p)].children[path.Base(p)] = false // a listing removes it, or reads it again
+		return nil
 	}
+	c.remove(p)
 	stat, err := readWithNewWatch(ctx, c.client, readStatW(p))
 	if err == nil && stat != nil {
 		c.markDirty(p, data|nodeChildren)
@@ -304,6 +306,7 @@ func (c *cache) applyChildren(p string, o outcome[partValue], unread map[string]
 		return nil
 	}
 	if o.err != nil {
+		c.updateChildren(p, c.foundChildren(p))
 		return o.err
 	}
 	names := o.value.names
@@ -316,6 +319,15 @@ func (c *cache) applyChildren(p string, o outcome[partValue], unread map[string]
 	return nil
 }
 
+// foundChildren returns the children of a cached node, except those that a read has not found.
+func (c *cache) foundChildren(p string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	children := c.nodes[p].children
+	isGone := func(name string) bool { return !children[name] }
+	return slices.DeleteFunc(slices.Collect(maps.Keys(children)), isGone)
+}
+
 func (c *cache) takeExhausted() []string {
 	c.dirtyMu.Lock()
 	defer c.dirtyMu.Unlock()
@@ -323,7 +335,7 @@ func (c *cache) takeExhausted() []string {
 	return slices.Sorted(maps.Keys(c.exhausted))
 }
 
-// isUnlisted reports whether p is not, or no longer, among the cached children of its parent.
+// isUnlisted reports whether p must not be read until its parent lists it.
 func (c *cache) isUnlisted(p string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -380,10 +392,6 @@ func (c *cache) updateChildren(p string, names []string) (added []string) {
 func (c *cache) remove(p string) {
 	c.mu.Lock()
 	n := c.nodes[p]
-	// Remove the name even if the node was never read, so that a new node with it is noticed.
-	if parent := c.nodes[path.Dir(p)]; parent != nil && p != c.root {
-		delete(parent.children, path.Base(p))
-	}
 	c.mu.Unlock()
 	if n == nil {
 		return
@@ -401,9 +409,31 @@ func (c *cache) notify(change Change) {
 	for _, f := range c.onChange {
 		f(change)
 	}
-	if c.onComplete != nil && change.Node.Path != c.root {
-		c.changes = append(c.changes, change)
+	if c.onComplete == nil || change.Node.Path == c.root {
+		return
 	}
+	p := change.Node.Path
+	earlier, hasChanged := c.changes[p]
+	switch {
+	case !hasChanged:
+	case earlier.Type == Added && change.Type == Removed:
+		delete(c.changes, p)
+		return
+	case earlier.Type == Added:
+		change.Type = Added
+	case change.Type == Added:
+		change.Type = Updated
+	}
+	c.changes[p] = change
+}
+
+// takeChanges returns the changes since its last call, sorted by path.
+func (c *cache) takeChanges() []Change {
+	changes := slices.SortedFunc(maps.Values(c.changes), func(a, b Change) int {
+		return strings.Compare(a.Node.Path, b.Node.Path)
+	})
+	c.changes = map[string]Change{}
+	return changes
 }
 
 // Ready waits until everything has been read once. It returns an error if the server has rejected a

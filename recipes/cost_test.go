@@ -1,7 +1,6 @@
 package recipes
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -85,95 +84,6 @@ func TestReadsAreConcurrent(t *testing.T) {
 		}
 		assert.Equal(t, n, load(clientWith(t, Options{Dial: dial})), name)
 	}
-}
-
-// TestListsAreComplete replaces all instances of a service, which is also a group, at once.
-func TestListsAreComplete(t *testing.T) {
-	t.Parallel()
-	const n = 20
-	ctx, base, c := testContext(t), uniquePath(t), client(t)
-	fill(t, c, base+"/s", n, []byte("{}"), numbered("a"))
-	lists, groups := make(chan []Instance, 100), make(chan map[string][]byte, 100)
-	must.Get(NewRegistry(client(t), base, CuratorServices).Discover(ctx, "s", func(l []Instance) { lists <- l }))(t)
-	g := NewGroup(client(t), base+"/s")
-	go func() { _ = g.Watch(ctx, func(m map[string][]byte) { groups <- m }) }()
-	require.Len(t, lists, 1)
-	assert.Len(t, <-lists, n)
-	assert.Len(t, receive(t, groups, "the members"), n)
-	var ops []any
-	for i := range n {
-		ops = append(ops, &zk.DeleteRequest{Path: base + "/s/" + numbered("a")(i), Version: -1},
-			&zk.CreateRequest{Path: base + "/s/" + numbered("b")(i), Data: []byte("{}"), Acl: c.acl})
-	}
-	must.Get(c.multi(ctx, ops...))(t)
-	list, members := receive(t, lists, "the new instances"), receive(t, groups, "the new members")
-	require.Len(t, list, n)
-	assert.Equal(t, numbered("b")(0), list[0].ID)
-	assert.Len(t, members, n)
-	assert.Contains(t, members, numbered("b")(0))
-}
-
-// spyingConn calls onWrite before it sends a request.
-type spyingConn struct {
-	net.Conn
-	onWrite func(request []byte)
-}
-
-func (c spyingConn) Write(b []byte) (int, error) {
-	c.onWrite(b)
-	return c.Conn.Write(b)
-}
-
-// TestInstanceReplacedBeforeItsRead replaces the only instance just before each read of it.
-func TestInstanceReplacedBeforeItsRead(t *testing.T) {
-	t.Parallel()
-	for replacements, want := range map[int]int{3: 1, 1000: 0} { // endless ones must not block
-		ctx, base, c, name := testContext(t), uniquePath(t), client(t), numbered("i")
-		fill(t, c, base+"/s", 1, []byte("{}"), name)
-		n := 0
-		replace := func(request []byte) {
-			if n < replacements && bytes.Contains(request, []byte(name(n))) {
-				_, err := c.multi(ctx, &zk.DeleteRequest{Path: base + "/s/" + name(n), Version: -1},
-					&zk.CreateRequest{Path: base + "/s/" + name(n+1), Data: []byte("{}"), Acl: c.acl})
-				assert.NoError(t, err)
-				n++
-			}
-		}
-		dial := func(network, address string, timeout time.Duration) (net.Conn, error) {
-			conn, err := net.DialTimeout(network, address, timeout)
-			return spyingConn{conn, replace}, err
-		}
-		reader, first := clientWith(t, Options{Dial: dial}), make(chan int, 1)
-		record := func(changes []Change) {
-			select {
-			case first <- len(changes):
-			default:
-			}
-		}
-		k := newCache(reader, base+"/s", cacheOptions{depth: 1, onComplete: record})
-		assert.Equal(t, want, receive(t, first, "the first list"))
-		k.Close()
-		must.Get(reader.exists(ctx, "/"))(t) // the last replacement has ended
-	}
-}
-
-// TestDeletionReportedBeforeItsSuccessor gives a cache only the event of a replaced node. After a
-// reconnect, that of its parent can come many round trips later.
-func TestDeletionReportedBeforeItsSuccessor(t *testing.T) {
-	t.Parallel()
-	ctx, dir, c, name := testContext(t), uniquePath(t), client(t), numbered("i")
-	fill(t, c, dir, 1, nil, name)
-	reader, lists := client(t), make(chan []Change, 3)
-	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }})
-	defer k.Close()
-	receive(t, lists, "the first list")
-	reader.mu.Lock()
-	clear(reader.hooks)
-	reader.mu.Unlock()
-	must.Get(reader.multi(ctx, &zk.DeleteRequest{Path: dir + "/" + name(0), Version: -1},
-		&zk.CreateRequest{Path: dir + "/" + name(1), Acl: c.acl}))(t)
-	k.handleEvent(zk.Event{Type: zk.EventNodeDeleted, Path: dir + "/" + name(0)})
-	assert.Len(t, receive(t, lists, "the second list"), 2, "removed and added")
 }
 
 func TestPickCopiesNothing(t *testing.T) {

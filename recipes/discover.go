@@ -46,10 +46,13 @@ const maxPools = 64
 // ErrNoInstance is returned by [Service.Pick] if no enabled instance is registered.
 var ErrNoInstance = errors.New("recipes: no instance of the service")
 
-// Discover returns the list of a service's instances and keeps it up to date. It waits until the
-// list has been read once. The functions are called with every new list, one call at a time. Each
-// list is complete, unless instances keep disappearing before they can be read. It may contain
-// several changes. The functions must not close the service.
+// Discover returns the list of a service's instances and keeps it up to date. The functions are
+// called with every new list, one call at a time. It may contain several changes. The functions
+// must not close the service.
+//
+// Each list is complete: it has all instances that were registered at one moment. While new
+// instances keep disappearing before their first read, the last list stays. Discover waits for the
+// first list, or until ctx ends.
 //
 // The list follows the rules that operators have stored for the service; see [Rule]. Rules that the
 // client may not read have no effect.

@@ -44,7 +44,8 @@ func (m *Member) Update(data []byte) { m.p.update(data) }
 // Leave ends the membership.
 func (m *Member) Leave(ctx context.Context) error { return m.p.close(ctx) }
 
-// Members returns the members' data by id, as one server currently has it.
+// Members returns the members' data by id, as one server currently has it. It omits those that
+// leave during the call.
 func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 	names, err := g.c.children(ctx, g.dir)
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
@@ -61,8 +62,9 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 	return members, nil
 }
 
-// Watch calls f with the members, and again whenever they change. It returns when ctx ends or the
-// server rejects a request.
+// Watch calls f with the members, and again whenever they change. Each call has all members of one
+// moment, so there is none while new members keep leaving before their first read. Watch returns
+// when ctx ends or the server rejects a request.
 func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) error {
 	members := map[string][]byte{}
 	latest := make(chan map[string][]byte, 1)

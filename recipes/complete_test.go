@@ -1,0 +1,195 @@
+package recipes
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"path"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/internal/dev/must"
+)
+
+// TestListsAreComplete replaces all instances of a service, which is also a group, at once.
+func TestListsAreComplete(t *testing.T) {
+	t.Parallel()
+	const n = 20
+	ctx, base, c := testContext(t), uniquePath(t), client(t)
+	fill(t, c, base+"/s", n, []byte("{}"), numbered("a"))
+	lists, groups := make(chan []Instance, 100), make(chan map[string][]byte, 100)
+	must.Get(NewRegistry(client(t), base, CuratorServices).Discover(ctx, "s", func(l []Instance) { lists <- l }))(t)
+	g := NewGroup(client(t), base+"/s")
+	go func() { _ = g.Watch(ctx, func(m map[string][]byte) { groups <- m }) }()
+	require.Len(t, lists, 1)
+	assert.Len(t, <-lists, n)
+	assert.Len(t, receive(t, groups, "the members"), n)
+	var ops []any
+	for i := range n {
+		ops = append(ops, &zk.DeleteRequest{Path: base + "/s/" + numbered("a")(i), Version: -1},
+			&zk.CreateRequest{Path: base + "/s/" + numbered("b")(i), Data: []byte("{}"), Acl: c.acl})
+	}
+	must.Get(c.multi(ctx, ops...))(t)
+	list, members := receive(t, lists, "the new instances"), receive(t, groups, "the new members")
+	require.Len(t, list, n)
+	assert.Equal(t, numbered("b")(0), list[0].ID)
+	assert.Len(t, members, n)
+	assert.Contains(t, members, numbered("b")(0))
+}
+
+// spyingConn calls onWrite before it sends a request.
+type spyingConn struct {
+	net.Conn
+	onWrite func(request []byte)
+}
+
+func (c spyingConn) Write(b []byte) (int, error) {
+	c.onWrite(b)
+	return c.Conn.Write(b)
+}
+
+func spiedClient(t *testing.T, onWrite func(request []byte)) *Client {
+	dial := func(network, address string, timeout time.Duration) (net.Conn, error) {
+		conn, err := net.DialTimeout(network, address, timeout)
+		return spyingConn{conn, onWrite}, err
+	}
+	return clientWith(t, Options{Dial: dial})
+}
+
+// replace deletes a node and creates another in one transaction.
+func replace(t *testing.T, c *Client, old, successor string) {
+	_, err := c.multi(context.Background(), &zk.DeleteRequest{Path: old, Version: -1},
+		&zk.CreateRequest{Path: successor, Data: []byte("{}"), Acl: c.acl})
+	assert.NoError(t, err)
+}
+
+// outrunClient returns a client for which the only child of dir is replaced just before each read
+// of it, so many times.
+func outrunClient(t *testing.T, dir string, times int) *Client {
+	c, name, n := client(t), numbered(dir+"/i"), 0
+	fill(t, c, dir, 1, []byte("{}"), numbered("i"))
+	return spiedClient(t, func(request []byte) {
+		if n < times && bytes.Contains(request, []byte(name(n))) {
+			replace(t, c, name(n), name(n+1))
+			n++
+		}
+	})
+}
+
+func TestInstanceReplacedBeforeItsRead(t *testing.T) {
+	t.Parallel()
+	const times = 20
+	ctx, base := testContext(t), uniquePath(t)
+	r := NewRegistry(outrunClient(t, base+"/s", times), base, CuratorServices)
+	list := must.Get(r.Discover(ctx, "s"))(t).Instances()
+	require.Len(t, list, 1)
+	assert.Equal(t, numbered("i")(times), list[0].ID)
+
+	g, groups := NewGroup(outrunClient(t, base+"/g", times), base+"/g"), make(chan int, times)
+	go func() { _ = g.Watch(ctx, func(m map[string][]byte) { groups <- len(m) }) }()
+	assert.Equal(t, 1, receive(t, groups, "the members"))
+}
+
+func TestCacheIsReadyWithoutACompleteList(t *testing.T) {
+	t.Parallel()
+	ctx, dir := testContext(t), uniquePath(t)
+	reader := outrunClient(t, dir, 1<<30)
+	k := NewChildrenCache(reader, dir)
+	require.NoError(t, k.Ready(ctx))
+	k.Close()
+	must.Get(reader.exists(ctx, "/"))(t) // the last replacement has ended
+}
+
+// describe returns the type and the name of each change.
+func describe(changes []Change) (all []string) {
+	for _, c := range changes {
+		all = append(all, fmt.Sprintf("%c%s", "+~-"[c.Type], path.Base(c.Node.Path)))
+	}
+	return all
+}
+
+// TestKnownNodesDelayNoList deletes a node that the cache has read, just before each further read
+// of it, and creates it again before each listing. The cache never sees it again.
+func TestKnownNodesDelayNoList(t *testing.T) {
+	t.Parallel()
+	const opGetChildren2 = 12
+	ctx, dir, c := testContext(t), uniquePath(t), client(t)
+	require.NoError(t, c.ensure(ctx, dir+"/flapping"))
+	lists, reads := make(chan []string, 1000), 0
+	reader := spiedClient(t, func(request []byte) {
+		if bytes.Contains(request, []byte("/flapping")) {
+			reads++
+			if reads > 1 {
+				_ = c.remove(ctx, dir+"/flapping")
+			}
+		} else if int32At(request, 8) == opGetChildren2 {
+			_, _ = c.create(ctx, dir+"/flapping", nil, 0)
+		}
+	})
+	record := func(c []Change) { lists <- describe(c) }
+	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: record})
+	defer k.Close()
+	assert.Equal(t, []string{"+flapping"}, receive(t, lists, "the first list"))
+	must.Get(c.set(ctx, dir+"/flapping", nil, -1))(t)
+	for _, name := range []string{"a", "b", "c"} {
+		must.Get(c.create(ctx, dir+"/"+name, nil, 0))(t)
+		assert.Equal(t, []string{"+" + name}, receive(t, lists, "the next list"))
+	}
+}
+
+// TestDeletionReportedBeforeItsSuccessor gives a cache only the event of a replaced node. After a
+// reconnect, that of its parent can come many round trips later.
+func TestDeletionReportedBeforeItsSuccessor(t *testing.T) {
+	t.Parallel()
+	dir, reader, lists := uniquePath(t), client(t), make(chan []Change, 3)
+	require.NoError(t, reader.ensure(testContext(t), dir+"/a"))
+	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }})
+	defer k.Close()
+	receive(t, lists, "the first list")
+	reader.mu.Lock()
+	clear(reader.hooks)
+	reader.mu.Unlock()
+	replace(t, reader, dir+"/a", dir+"/b")
+	k.handleEvent(zk.Event{Type: zk.EventNodeDeleted, Path: dir + "/a"})
+	assert.Equal(t, []string{"-a", "+b"}, describe(receive(t, lists, "the second list")))
+}
+
+func TestDeletionBelowAParentThatCannotBeListed(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, reported := testContext(t), uniquePath(t), client(t), make(changes, 10)
+	fill(t, c, dir, 2, nil, func(i int) string { return fmt.Sprint(i) })
+	k := NewChildrenCache(client(t), dir, reported.record)
+	reported.expect(t, "added "+dir+"/0=", "added "+dir+"/1=")
+	must.Get(retry(ctx, c, func(conn *zk.Conn) (*zk.Stat, error) {
+		return conn.SetACL(dir, zk.WorldACL(zk.PermAll&^zk.PermRead), -1)
+	}))(t)
+	require.NoError(t, c.remove(ctx, dir+"/0"))
+	reported.expect(t, "removed "+dir+"/0=")
+	k.Close()
+	assert.Len(t, k.Children(), 1)
+}
+
+func TestPendingChangesAreCoalesced(t *testing.T) {
+	for _, test := range []struct {
+		types []ChangeType
+		want  []string
+	}{
+		{[]ChangeType{Added, Updated}, []string{"+a"}},
+		{[]ChangeType{Added, Updated, Removed}, nil},
+		{[]ChangeType{Removed, Added}, []string{"~a"}},
+		{[]ChangeType{Removed, Added, Removed}, []string{"-a"}},
+	} {
+		c := &cache{root: "/", changes: map[string]Change{}}
+		c.onComplete = func([]Change) {}
+		for _, kind := range test.types {
+			c.notify(Change{kind, Node{Path: "/a"}})
+		}
+		assert.Equal(t, test.want, describe(c.takeChanges()), test.types)
+		assert.Empty(t, c.changes)
+	}
+}
