@@ -14,6 +14,8 @@ import (
 	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/proto/adminaction"
+	"zebu/server/internal/env"
+	"zebu/session"
 	"zebu/test/harness/level"
 	"zebu/test/harness/memnet"
 	"zebu/test/harness/wait"
@@ -45,10 +47,11 @@ var guards = []struct {
 	}, false},
 	{"a client that reads nothing while it sends", sendBeforeReading, true},
 	{"a client that freezes in the middle of a reply", freezeInReply, true},
-	{"a client that freezes behind a full backlog", freezeWithFullBacklog, false},
+	{"a client that freezes behind a full backlog", freezeWithFullBacklog, true},
 	{"backlogs of stalled writers", stallWriters(30), true},
 	{"16 MiB of unsent events", overflowEvents, false},
 	{"the budget for unsent events", exceedEventBudget, true},
+	{"events that wait for a session lease", exceedBudgetWithoutLeases, false},
 	{"writes that wait for admission", func(g *guarded, slow *slowClient) int {
 		slow.send(largeWrites(2)...)
 		g.pipeline(g.connect(shortSession), largeWrites(12))
@@ -234,6 +237,32 @@ func exceedEventBudget(g *guarded, slow *slowClient) int {
 	slow.receive(slowBurst)
 	time.Sleep(5 * time.Second)
 	assert.Equal(g.t, before+2, g.Server.Server().Connections, "connections")
+	return 0
+}
+
+// exceedBudgetWithoutLeases is exceedEventBudget for watchers that have been frozen for so long
+// that a member holds their events back. Their sessions have not expired at the end. Those that
+// share their events cost little each, so they stay, as they would in an election.
+func exceedBudgetWithoutLeases(g *guarded, slow *slowClient) int {
+	const timeout, sharing = 40_000, 60
+	before := g.Server.Server().Connections
+	var fires []func(int) int
+	for i := range 3 {
+		fires = append(fires, g.watch(g.connect(timeout), fmt.Sprint("/frozen", i)))
+	}
+	for range sharing - 1 {
+		shared := &proto.AddWatchRequest{Path: "/frozen0", Mode: proto.AddWatchRecursive}
+		g.connect(timeout).Must(1, proto.OpAddWatch, shared)
+	}
+	for range 5 {
+		time.Sleep(env.Duration(session.CloseTime(timeout)+500) / 5)
+		slow.receive(slowBurst / 2)
+	}
+	for _, fire := range fires {
+		fire(11 << 20)
+	}
+	time.Sleep(3500 * time.Millisecond)
+	assert.Equal(g.t, before+sharing+1, g.Server.Server().Connections, "connections")
 	return 0
 }
 

@@ -36,7 +36,7 @@ func Current() Limit {
 func (l Limit) ForResponses() int64 { return max(minResponses, int64(l)/4&^1023) }
 
 // ForEvents returns the bytes of unsent ZooKeeper watch events above which the server closes
-// clients that have stopped reading.
+// connections whose events have stalled.
 func (l Limit) ForEvents() int64 { return l.ForResponses() / 2 }
 
 // ForQueue returns the bytes of a queue whose full size helps with slow disks and links. If memory

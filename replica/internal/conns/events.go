@@ -2,6 +2,7 @@ package conns
 
 import (
 	"slices"
+	"unsafe"
 
 	"zebu/proto"
 	"zebu/replica/internal/requests"
@@ -26,7 +27,14 @@ type EventRun struct {
 	Holders int32
 
 	recipients int32 // how many connections get it; 0 if it must not grow
+	heldBy     int32 // how many connections have it in their held output
 }
+
+// Size returns the memory of the run, without the references to it.
+func (r *EventRun) Size() int { return int(unsafe.Sizeof(*r)) + cap(r.Frames) }
+
+// RunReferenceSize is the memory of one connection's reference to a run.
+const RunReferenceSize = int(unsafe.Sizeof(&EventRun{}))
 
 // Notify sends the watch event for a tree change that has just been applied
 // (docs/protocol/watches.md), but only to clients that may read the node (CVE-2024-23944). It

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -133,4 +134,30 @@ func TestSharedEventsKeepOrderAndPermissions(t *testing.T) {
 			require.True(t, want[c] == got[c], "seed %d: connection %d gets other bytes", seed, i)
 		}
 	}
+}
+
+// Two connections share most of their held events. Each way to end a hold returns its memory.
+func TestHeldEventsCountOnce(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.KeepClients()
+	a, b, c := f.watcher("/shared", "/own"), f.watcher("/shared"), f.watcher("/third")
+	f.Advance(1000)
+	f.HoldAll(false)
+	const size = 100_000
+	for _, dir := range []string{"/shared", "/shared", "/own", "/third"} {
+		f.notify(dir + "/" + strings.Repeat("n", size))
+		f.Advance(f.now + 100)
+	}
+	assert.InEpsilon(t, 4*size, f.HeldEventBytes(), 0.1, "the total")
+	assert.InEpsilon(t, 2*size, a.HeldShare(), 0.1)
+	assert.InEpsilon(t, size, b.HeldShare(), 0.1)
+	assert.EqualValues(t, 400, a.HeldFor(f.now))
+	f.DropHeldEvents(a)
+	assert.InEpsilon(t, 2*size, b.HeldShare(), 0.1, "as the only holder")
+	f.Disconnect(a)
+	f.Disconnect(c)
+	assert.Equal(t, b.HeldShare(), f.HeldEventBytes())
+	f.ReleaseAll()
+	assert.Zero(t, f.HeldEventBytes())
+	assert.Zero(t, b.HeldFor(f.now))
 }

@@ -17,7 +17,8 @@ type heldOutput struct {
 	outs []Output
 	buf  []byte // the bytes that outs refer to
 
-	eventBytes int // the size of the watch events in outs
+	since      proto.Millis // when the first output was held
+	eventBytes int          // the size of the watch events in outs
 
 	// retried says that checkLeases has requested one more session lease for a held reply. If that
 	// lease is too old on arrival as well, the connection is closed.
@@ -63,7 +64,7 @@ func (x Exclusive) pass(o Output) {
 func (x Exclusive) hold(o Output) {
 	c := o.Conn
 	if c.heldOutput == nil {
-		c.heldOutput = &heldOutput{}
+		c.heldOutput = &heldOutput{since: x.now}
 		x.withHeldOutput = append(x.withHeldOutput, c)
 	}
 	h, start := c.heldOutput, len(c.heldOutput.buf)
@@ -75,6 +76,7 @@ func (x Exclusive) hold(o Output) {
 	for _, run := range o.Events {
 		h.eventBytes += len(run.Frames)
 	}
+	x.countHeld(o.Events, 1)
 	// Request a session lease only for a reply. Renewing for watch events too could keep a dead
 	// client's session alive forever.
 	if o.Reply {
@@ -94,6 +96,7 @@ func (x Exclusive) release(c *Conn) {
 	x.buf = append(x.buf, h.buf...)
 	for _, o := range h.outs {
 		o.Start, o.End = o.Start+offset, o.End+offset
+		x.countHeld(o.Events, -1)
 		x.pass(o)
 	}
 }
@@ -112,6 +115,7 @@ func (x Exclusive) releaseHeld() {
 // dropHeld discards the held output of a closing connection. The audit log still gets the results
 // of its writes, if they are known to be committed.
 func (x Exclusive) dropHeld(c *Conn) {
+	x.DropHeldEvents(c)
 	if c.heldOutput == nil || !x.opt.Audit || x.suspension.active {
 		c.heldOutput = nil
 		return

@@ -39,7 +39,7 @@ const (
 	errLargeBytes   closeCause = "largeRequestMaxBytes was reached"
 	errWatchLimit   closeCause = "the session exceeded its watch limit"
 	errUnreadEvents closeCause = "the client did not read its watch events fast enough"
-	errEventBudget  closeCause = "the client had stopped reading watch events, and memory was short"
+	errEventBudget  closeCause = "the client's watch events had stalled, and memory was short"
 	errBadRequest   closeCause = "a request was not valid or not supported"
 	errAuthFailed   closeCause = "the authentication failed"
 	errTLSFailed    closeCause = "the TLS handshake failed"

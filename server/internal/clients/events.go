@@ -1,14 +1,8 @@
 package clients
 
 import (
-	"cmp"
-	"slices"
 	"sync/atomic"
-	"time"
-	"unsafe"
 
-	"zebu/internal/sys/sock"
-	"zebu/proto"
 	"zebu/replica"
 )
 
@@ -22,11 +16,6 @@ const (
 	// eventHighWater is the size of unsent watch events above which a client is disconnected.
 	// Replies do not count, because readHighWater throttles them, and a single one can be larger.
 	eventHighWater = 16 << 20
-	// maxBlockedTime is how long a write must have made no progress before its client counts as not
-	// reading.
-	maxBlockedTime = 3 * time.Second
-	// eventCheckInterval is the minimum time between two searches for such clients.
-	eventCheckInterval proto.Millis = 100
 )
 
 // eventMemory counts the bytes of the events that outboxes refer to. What they share counts once.
@@ -36,9 +25,9 @@ type eventMemory struct{ atomic.Int64 }
 func (m *eventMemory) count(runs []*replica.EventRun, change int32) {
 	size := 0
 	for _, run := range runs {
-		size += int(unsafe.Sizeof(run))
+		size += replica.RunReferenceSize
 		if after := atomic.AddInt32(&run.Holders, change); after == 0 || after == change {
-			size += int(unsafe.Sizeof(*run)) + cap(run.Frames)
+			size += run.Size()
 		}
 	}
 	m.Add(int64(change) * int64(size))
@@ -102,39 +91,4 @@ func (o *outbox) takeEvents(from *section) (frames []byte, shared []sharedReply)
 	clear(taken)
 	from.events = from.events[n:]
 	return frames, shared
-}
-
-// hasReadNothingFor reports whether the client has accepted no output for so long. On a slow link,
-// a write blocks for longer although the kernel keeps sending. The caller holds o.mu.
-func (o *outbox) hasReadNothingFor(d time.Duration) bool {
-	return !o.blockedAt.IsZero() && time.Since(o.blockedAt) >= d && !sock.HasSentWithin(o.raw, d)
-}
-
-// enforceEventBudget closes connections whose clients have stopped reading, until the unsent events
-// fit their budget. It begins with those that have the most. Only the loop calls it.
-func (s *Set) enforceEventBudget() {
-	isExceeded := func() bool { return s.sender.events.Load() > s.env.Memory.ForEvents() }
-	if !isExceeded() || s.env.Now() < s.nextEventCheck {
-		return
-	}
-	s.nextEventCheck = s.env.Now() + eventCheckInterval
-	var stopped []*conn
-	unsent := map[*conn]int{}
-	s.each(func(c *conn) {
-		// Closing a connection with few events would free too little.
-		if c.eventBytes > readHighWater && c.hasReadNothingFor(maxBlockedTime) {
-			stopped, unsent[c] = append(stopped, c), c.eventBytes
-		}
-	})
-	slices.SortFunc(stopped, func(a, b *conn) int { return cmp.Compare(unsent[b], unsent[a]) })
-	for _, c := range stopped {
-		if !isExceeded() {
-			return
-		}
-		c.mu.Lock()
-		c.noteCause(errEventBudget)
-		c.cutOff()
-		c.mu.Unlock()
-		c.recordLimit(errEventBudget)
-	}
 }

@@ -193,3 +193,50 @@ func TestEventBudgetSparesReadersAndSmallHolders(t *testing.T) {
 		assert.NotNil(t, frozen.conn(), "the one that holds little is closed")
 	})
 }
+
+func TestFrozenWatchersGetLessTimeFarAboveTheBudget(t *testing.T) {
+	withEventBudget(t, func(r *rig, fill func(int) (*rigClient, func())) {
+		older, _ := fill(1)
+		all := []*conn{older.conn()}
+		r.pass(1000)
+		for _, mb := range []int{14, 13, 11, 9} {
+			c, _ := fill(mb)
+			all = append(all, c.conn())
+		}
+		closedAfter := func(d proto.Millis) (n int) {
+			r.pass(d)
+			for n < len(all) && all[n].Gone() {
+				n++
+			}
+			return n
+		}
+		assert.Equal(t, 1, closedAfter(300), "the longest stall comes first")
+		assert.Equal(t, 2, closedAfter(400), "down to six budgets")
+		assert.Equal(t, 3, closedAfter(200), "down to three budgets")
+		assert.Equal(t, 3, closedAfter(2000), "before the long stall")
+	})
+}
+
+func TestSlowReadersAreSparedFarAboveTheBudget(t *testing.T) {
+	withEventBudget(t, func(r *rig, fill func(int) (*rigClient, func())) {
+		var all []*rigClient
+		readAfterPause := func() {
+			r.pass(2000)
+			for _, c := range all {
+				_, err := io.ReadFull(c.nc, make([]byte, 4+16+12+budgetPath))
+				require.NoError(t, err)
+			}
+		}
+		for range 3 {
+			c, _ := fill(10)
+			all = append(all, c)
+			if len(all) == 2 {
+				readAfterPause()
+			}
+		}
+		r.pass(900)
+		require.Nil(t, all[2].conn(), "the one that has never read")
+		all = all[:2]
+		readAfterPause()
+	})
+}

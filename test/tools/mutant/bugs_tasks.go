@@ -176,6 +176,8 @@ func init() {
 		instead(clients+"/auditlog.go", `left+written`, `left`))
 	limit("replica/internal/conns", "TestOnlyHeldEventsAreLimited", "HeldEventsUnlimited",
 		never("replica/internal/conns/hold.go", `c.heldOutput.eventBytes > maxHeldBytes`))
+	limit("replica/internal/conns", "TestHeldEventsCountOnce", "ReleasedEventsLeak",
+		skip("replica/internal/conns/hold.go", `x.countHeld(o.Events, -1)`))
 	limit(links, "TestReaderOfALinkWaitsForTheLoop", "LinkBytesLeak",
 		skip(links+"/inbox.go", `size += sizeOf(ev)`))
 	limit(keyspace, "TestWritesWaitForTheCommitterSevenSecondsAtMost", "CommitterWakesNoWriter",
