@@ -191,7 +191,11 @@ func (c *slowClient) freeze() (replies int) {
 	frozenAt := time.Now()
 	wait.Until(g.t, "the end of its lock", func() bool { return !g.exists(c.lock) })
 	const tick = 2 * time.Second
-	assert.LessOrEqual(g.t, time.Since(frozenAt), slowTimeout+tick)
+	limit := slowTimeout + tick
+	if g.Server.Server().Mode == status.Observer {
+		limit += tick / 2 // it reports the client's last activity with its next ping reply
+	}
+	assert.LessOrEqual(g.t, time.Since(frozenAt), limit)
 	return 0
 }
 
