@@ -227,16 +227,13 @@ func TestSlowReadersAreSparedFarAboveTheBudget(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
-		for range 3 {
+		for range 2 {
 			c, _ := fill(10)
 			all = append(all, c)
-			if len(all) == 2 {
-				readAfterPause()
-			}
 		}
-		r.pass(900)
-		require.Nil(t, all[2].conn(), "the one that has never read")
-		all = all[:2]
 		readAfterPause()
+		frozen, _ := fill(5)
+		readAfterPause()
+		assert.Nil(t, frozen.conn(), "the one that has never read")
 	})
 }
