@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"zebu/internal/dev/must"
+	"zebu/test/harness/must"
 )
 
 // TestListsAreComplete replaces all instances of a service, which is also a group, at once.
