@@ -25,7 +25,7 @@ func ReadContents(v View, c Contents) (Meta, error) {
 		return Meta{}, err
 	}
 	gaps := newGapChecker(meta.Scheduled)
-	err = ScanAll(v, func(key, value []byte) error {
+	err = v.ScanAll(func(key, value []byte) error {
 		switch key[0] {
 		case prefixAlarm:
 			a, err := parseAlarm(key)

@@ -35,8 +35,15 @@ func (s *faultyStorage) grow(int) error { return s.step() }
 
 func (s *faultyStorage) View() View {
 	s.views++
-	return &faultyView{s.Memory.View(), s}
+	return lossView{UncheckedView{&faultyView{s.Memory.View(), s}}, s}
 }
+
+type lossView struct {
+	View
+	storage *faultyStorage
+}
+
+func (v lossView) ReportLoss(error) { v.storage.hasLost = true }
 
 type faultyView struct {
 	View    // nil after Close
@@ -48,12 +55,6 @@ func (v *faultyView) Close() {
 		v.View = nil
 		v.storage.views--
 	}
-}
-
-func (v *faultyView) ReportLoss(error) { v.storage.hasLost = true }
-
-func (v *faultyView) ScanAll(visit func(key, value []byte) error) error {
-	return v.Scan(nil, []byte{0xff}, visit)
 }
 
 func (v *faultyView) Get(key []byte, use func([]byte) error) (bool, error) {

@@ -35,7 +35,7 @@ func WriteImage(w io.Writer, view View) error {
 	}
 	var head []byte
 	gaps := newGapChecker(meta.Scheduled)
-	err = ScanAll(view, func(key, value []byte) error {
+	err = view.ScanAll(func(key, value []byte) error {
 		if r, _, ok := parseChangeKey(key); ok && r.Main > meta.Revision {
 			return nil // its batch is being committed in parts
 		} else if ok {

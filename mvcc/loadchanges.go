@@ -67,7 +67,7 @@ func (s *Store) loadChanges(view View, background func(task func()) (wait func()
 	adding, wait := &changeGroup{}, func() {}
 	var addErr error
 	from, to := []byte{prefixChange}, []byte{prefixChange + 1}
-	err := ScanOutlines(view, from, to, func(key []byte, o Outline) error {
+	err := view.ScanOutlines(from, to, func(key []byte, o Outline) error {
 		if g := reader.group; len(g.changes) >= groupChanges || len(g.keys) >= groupKeyBytes {
 			g.sort()
 			wait()

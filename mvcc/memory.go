@@ -23,7 +23,7 @@ func (m *Memory) Commit(b *Batch) {
 func (m *Memory) Copy() *Memory { return &Memory{*m.records.Copy()} }
 
 // View implements Storage.
-func (m *Memory) View() View { return memoryView{m.records.Copy()} }
+func (m *Memory) View() View { return UncheckedView{memoryView{m.records.Copy()}} }
 
 type memoryView struct {
 	records *btree.Map[string, []byte]

@@ -112,7 +112,7 @@ type countingView struct {
 	storage *countingStorage
 }
 
-func (s *countingStorage) View() View { return countingView{s.Memory.View(), s} }
+func (s *countingStorage) View() View { return UncheckedView{countingView{s.Memory.View(), s}} }
 
 func (v countingView) Get(key []byte, use func([]byte) error) (bool, error) {
 	v.storage.gets++

@@ -14,9 +14,8 @@ type Storage interface {
 	View() View
 }
 
-// View is the storage at one moment. An error means that the disk has failed or is damaged, and
-// that the server must stop.
-type View interface {
+// Records are the keys and values of a [View].
+type Records interface {
 	// Get calls use with the value of a key, and reports whether there is one. use must not keep
 	// the value.
 	Get(key []byte, use func(value []byte) error) (found bool, err error)
@@ -27,28 +26,22 @@ type View interface {
 	Close()
 }
 
-// CheckedView is a [View] that can tell whether it has lost records.
-type CheckedView interface {
+// View is the storage at one moment. An error means that the disk has failed or is damaged, and
+// that the server must stop.
+type View interface {
+	Records
+	// GetMany calls use with the position and the value of each key that has one, in any order.
+	// use must not keep the value.
+	GetMany(keys [][]byte, use func(i int, value []byte) error) error
+	// ScanOutlines is like Scan, for keys of changes. It need not read their values.
+	ScanOutlines(from, to []byte, visit func(key []byte, o Outline) error) error
 	// ScanAll is like Scan, for all keys. If records were missing or out of date, it ends with an
-	// error that wraps ErrDamaged.
+	// error that wraps ErrDamaged. Every copy of a whole state must use it.
 	ScanAll(visit func(key, value []byte) error) error
 	// ReportLoss tells the storage that a change is missing which the index has.
 	ReportLoss(error)
-}
-
-// ScanAll is [CheckedView.ScanAll] for any view. Every copy of a whole state must use it.
-func ScanAll(v View, visit func(key, value []byte) error) error {
-	if checked, ok := v.(CheckedView); ok {
-		return checked.ScanAll(visit)
-	}
-	return v.Scan([]byte{prefixAlarm}, []byte{prefixMeta + 1}, visit)
-}
-
-// ReportLoss is [CheckedView.ReportLoss] for any view.
-func ReportLoss(v View, err error) {
-	if checked, ok := v.(CheckedView); ok {
-		checked.ReportLoss(err)
-	}
+	// LimitReads is described at [Read.LimitReads].
+	LimitReads(cancel <-chan struct{})
 }
 
 // Op is one write of a batch.
@@ -116,6 +109,9 @@ func PartialBatchKeys(m Meta) (from, to []byte) {
 	return mainBound(m.Revision + 1), []byte{prefixChange + 1}
 }
 
+// AllKeys returns the key range [from, to) of all records.
+func AllKeys() (from, to []byte) { return []byte{prefixAlarm}, []byte{prefixMeta + 1} }
+
 // MetaKey returns the key of the meta record. Without this record, a storage is empty or was filled
 // only in part.
 func MetaKey() []byte { return metaKey }
@@ -124,12 +120,9 @@ func MetaKey() []byte { return metaKey }
 // the rest of it.
 func IsChange(key []byte) bool { return len(key) > 0 && key[0] == prefixChange }
 
-// limitedView is a [View] that can share a limit on concurrent disk reads with others.
-type limitedView interface{ LimitReads(cancel <-chan struct{}) }
-
-// limitReads is [Read.LimitReads] for any view, which may be nil.
+// limitReads is [View.LimitReads] for a view that may be nil.
 func limitReads(v View, cancel <-chan struct{}) {
-	if limited, ok := v.(limitedView); ok {
-		limited.LimitReads(cancel)
+	if v != nil {
+		v.LimitReads(cancel)
 	}
 }

@@ -215,7 +215,7 @@ func fetch(view View, v version) (*mvccpb.KeyValue, error) {
 		return nil, fmt.Errorf("read change %d.%d: %w", v.main, v.sub, err)
 	case !found:
 		err = fmt.Errorf("%w: change %d.%d is missing", ErrDamaged, v.main, v.sub)
-		ReportLoss(view, err)
+		view.ReportLoss(err)
 		return nil, err
 	}
 	return kv, nil

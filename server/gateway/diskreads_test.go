@@ -62,6 +62,10 @@ func (v *diskView) Get(key []byte, use func([]byte) error) (bool, error) {
 	return v.View.Get(key, use)
 }
 
+func (v *diskView) GetMany(keys [][]byte, use func(int, []byte) error) error {
+	return mvcc.UncheckedView{Records: v}.GetMany(keys, use)
+}
+
 func (v *diskView) Scan(from, to []byte, visit func(key, value []byte) error) error {
 	v.reads.Add(1)
 	return v.View.Scan(from, to, visit)

@@ -60,7 +60,8 @@ type flakyDisk struct {
 
 func (d *flakyDisk) View() mvcc.View {
 	d.openViews.Add(1)
-	return flakyView{d.diskNode.View(), d, sync.OnceFunc(func() { d.openViews.Add(-1) })}
+	release := sync.OnceFunc(func() { d.openViews.Add(-1) })
+	return mvcc.UncheckedView{Records: flakyView{d.diskNode.View(), d, release}}
 }
 
 func (d *flakyDisk) read() error {

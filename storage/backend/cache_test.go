@@ -58,7 +58,7 @@ func TestGetManyCachesWhatIsReadAgain(t *testing.T) {
 		if isLarge {
 			v.(*viewUser).source.fitsCache = func() bool { return false }
 		}
-		require.NoError(t, mvcc.GetMany(v, keys, func(int, []byte) error { return nil }))
+		require.NoError(t, v.GetMany(keys, func(int, []byte) error { return nil }))
 		return len(shared.cache.places) - before
 	}
 	assert.Equal(t, 0, cachedBy(keys[:1]), "the first read of one key")

@@ -111,7 +111,7 @@
 // directory, before any record or file of values is removed.
 //
 // A copy of all records, for a backup or another server, adds up the hashes of those that it reads
-// ([mvcc.ScanAll]). If the sum differs, the copy fails before its end, and the server stops
+// ([mvcc.View.ScanAll]). If the sum differs, the copy fails before its end, and the server stops
 // ([Backend.OnDamage]). A read of a lost key stops it too, because mvcc's index has its revision.
 //
 // The sum is in the commit record's expiry time for two reasons. Older versions of zebu ignore it

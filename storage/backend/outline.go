@@ -34,7 +34,7 @@ func appendOutline(b, keyValue []byte, limit int) []byte {
 	return b
 }
 
-// ScanOutlines implements [mvcc.OutlineView].
+// ScanOutlines implements [mvcc.View].
 func (v *view) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) error) error {
 	return v.scan(from, to, func(item *badger.Item, r *segmentReader) error {
 		key := item.Key()
@@ -54,9 +54,4 @@ func (v *view) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) er
 			return visit(key, o)
 		})
 	})
-}
-
-// ScanOutlines implements [mvcc.OutlineView].
-func (v *viewUser) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) error) error {
-	return mvcc.ScanOutlines(v.View, from, to, visit)
 }

@@ -8,8 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"golang.org/x/sys/unix"
-
-	"zebu/mvcc"
 )
 
 func TestGetManyReadsValuesThatThePageCacheLacks(t *testing.T) {
@@ -24,7 +22,7 @@ func TestGetManyReadsValuesThatThePageCacheLacks(t *testing.T) {
 		for n := 1; n <= len(keys); n++ {
 			require.NoError(t, unix.Fadvise(int(f.Fd()), from, 0, unix.FADV_DONTNEED))
 			got := make([]int, n)
-			require.NoError(t, mvcc.GetMany(v, keys[:n], func(i int, value []byte) error {
+			require.NoError(t, v.GetMany(keys[:n], func(i int, value []byte) error {
 				var kv mvccpb.KeyValue
 				err := kv.Unmarshal(value)
 				got[i] += bytes.Count(kv.Value, []byte("v"))

@@ -35,7 +35,7 @@ var waysToRead = map[string]func(v mvcc.View, key []byte) error{
 		return err
 	},
 	"GetMany": func(v mvcc.View, key []byte) error {
-		return mvcc.GetMany(v, [][]byte{key}, func(int, []byte) error { return nil })
+		return v.GetMany([][]byte{key}, func(int, []byte) error { return nil })
 	},
 	"Scan": func(v mvcc.View, key []byte) error {
 		return v.Scan(key, []byte(string(key)+"\x00"), func(_, _ []byte) error { return nil })
@@ -46,7 +46,7 @@ var waysToRead = map[string]func(v mvcc.View, key []byte) error{
 func readAs(s *Shared, way string, key []byte, cancel <-chan struct{}) error {
 	v := s.View()
 	defer v.Close()
-	v.(*viewUser).LimitReads(cancel)
+	v.LimitReads(cancel)
 	return waysToRead[way](v, key)
 }
 

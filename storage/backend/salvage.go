@@ -31,10 +31,10 @@ func Salvage(dir string) (view mvcc.View, lost map[string]bool, err error) {
 		v.Close()
 		return nil, nil, fmt.Errorf("salvage etcd storage %s: %w", dir, err)
 	}
-	return v, v.lost, nil
+	return mvcc.UncheckedView{Records: v}, v.lost, nil
 }
 
-// remains is the view of [Salvage].
+// remains has the records of [Salvage]. Their sum is checked when they are loaded.
 type remains struct {
 	records  map[string]badgerfiles.Entry // of mvcc's keys
 	keys     []string                     // sorted
@@ -165,7 +165,7 @@ func (v *remains) value(key string, r *segmentReader) ([]byte, error) {
 	return e.Value, nil
 }
 
-// Get implements [mvcc.View].
+// Get implements [mvcc.Records].
 func (v *remains) Get(key []byte, use func([]byte) error) (found bool, err error) {
 	err = v.Scan(key, append(slices.Clip(key), 0), func(_, value []byte) error {
 		found = true
@@ -174,7 +174,7 @@ func (v *remains) Get(key []byte, use func([]byte) error) (found bool, err error
 	return found, err
 }
 
-// Scan implements [mvcc.View].
+// Scan implements [mvcc.Records].
 func (v *remains) Scan(from, to []byte, visit func(key, value []byte) error) error {
 	r := v.segments.reader()
 	defer r.close()
@@ -194,5 +194,5 @@ func (v *remains) Scan(from, to []byte, visit func(key, value []byte) error) err
 	return nil
 }
 
-// Close implements [mvcc.View].
+// Close implements [mvcc.Records].
 func (v *remains) Close() { _ = v.segments.close() } // the files were only read

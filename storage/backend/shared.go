@@ -110,7 +110,7 @@ type viewUser struct {
 	reads     int
 }
 
-// LimitReads implements [mvcc.Read.LimitReads].
+// LimitReads implements [mvcc.View].
 func (v *viewUser) LimitReads(cancel <-chan struct{}) {
 	if cancel != nil {
 		limited := *v.source.View.(*view)
@@ -118,13 +118,6 @@ func (v *viewUser) LimitReads(cancel <-chan struct{}) {
 		v.View = &limited
 	}
 }
-
-// Package mvcc finds these abilities by type assertion.
-var (
-	_ mvcc.CheckedView = (*viewUser)(nil)
-	_ mvcc.ManyView    = (*viewUser)(nil)
-	_ mvcc.OutlineView = (*viewUser)(nil)
-)
 
 // Get implements [mvcc.View].
 func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
@@ -142,7 +135,7 @@ func (v *viewUser) Get(key []byte, visit func([]byte) error) (bool, error) {
 	})
 }
 
-// GetMany implements [mvcc.ManyView].
+// GetMany implements [mvcc.View].
 func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
 	v.reads += len(keys)
 	var missing [][]byte
@@ -166,7 +159,7 @@ func (v *viewUser) GetMany(keys [][]byte, use func(int, []byte) error) error {
 	}
 	first, _ := parseChangeID(missing[0])
 	isAdmitted := v.shared.cache.admit(first, v.reads == 1) || (v.reads > 1 && v.source.fitsCache())
-	return mvcc.GetMany(v.View, missing, func(i int, value []byte) error {
+	return v.View.GetMany(missing, func(i int, value []byte) error {
 		if id, ok := parseChangeID(missing[i]); ok && isAdmitted {
 			v.shared.cache.offer(id, value, false)
 		}

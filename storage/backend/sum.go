@@ -113,7 +113,7 @@ func (b *Backend) loadRecords(txn *badger.Txn, last commitRecord, meta mvcc.Meta
 	return err
 }
 
-// ScanAll implements [mvcc.CheckedView]. Damage is reported to [Backend.OnDamage], also if visit
+// ScanAll implements [mvcc.View]. Damage is reported to [Backend.OnDamage], also if visit
 // finds it.
 func (v *view) ScanAll(visit func(key, value []byte) error) error {
 	err := v.scanAll(visit)
@@ -123,7 +123,7 @@ func (v *view) ScanAll(visit func(key, value []byte) error) error {
 	return err
 }
 
-// ReportLoss implements [mvcc.CheckedView].
+// ReportLoss implements [mvcc.View].
 func (v *view) ReportLoss(err error) { v.backend.reportDamage(err) }
 
 func (v *view) scanAll(visit func(key, value []byte) error) error {
@@ -155,11 +155,3 @@ func (v *view) scanAll(visit func(key, value []byte) error) error {
 	}
 	return visit(mvcc.MetaKey(), value.meta)
 }
-
-// ScanAll implements [mvcc.CheckedView].
-func (v *viewUser) ScanAll(visit func(key, value []byte) error) error {
-	return mvcc.ScanAll(v.View, visit)
-}
-
-// ReportLoss implements [mvcc.CheckedView].
-func (v *viewUser) ReportLoss(err error) { mvcc.ReportLoss(v.View, err) }

@@ -84,6 +84,17 @@ func TestLostRecords(t *testing.T) {
 	}
 }
 
+// A wrapper that adds or replaces some methods of a view must not hide its check.
+func TestWrappedViewFindsLostRecords(t *testing.T) {
+	b, _ := compactedStore(t)
+	defer b.Close()
+	writeBehind(t, b, mvcc.Op{Key: changeKey(5), Delete: true})
+	wrapped := struct{ mvcc.View }{b.View()}
+	defer wrapped.Close()
+	assert.ErrorIs(t, mvcc.WriteImage(io.Discard, wrapped), mvcc.ErrDamaged)
+	requireDamageReported(t, b)
+}
+
 // TestLostBatch loses a batch together with its commit record. The records then fit the commit
 // record before.
 func TestLostBatch(t *testing.T) {

@@ -99,7 +99,7 @@ func TestOutlines(t *testing.T) {
 // outlines returns the outlines of all changes, each without its value.
 func outlines(t *testing.T, v mvcc.View) (all []mvcc.Outline) {
 	t.Helper()
-	err := mvcc.ScanOutlines(v, []byte{'k'}, []byte{'l'}, func(_ []byte, o mvcc.Outline) error {
+	err := v.ScanOutlines([]byte{'k'}, []byte{'l'}, func(_ []byte, o mvcc.Outline) error {
 		var kv mvccpb.KeyValue
 		err := kv.Unmarshal(o.KeyValue)
 		kv.Value = nil

@@ -26,12 +26,8 @@ type view struct {
 	closed   bool
 }
 
-// Package mvcc finds these abilities by type assertion.
-var (
-	_ mvcc.CheckedView = (*view)(nil)
-	_ mvcc.ManyView    = (*view)(nil)
-	_ mvcc.OutlineView = (*view)(nil)
-)
+// LimitReads implements [mvcc.View]. Only the views of a [Shared] have a limit.
+func (*view) LimitReads(<-chan struct{}) {}
 
 func (b *Backend) newView() *view {
 	retained, seq := b.obsolete.retain(), b.lastSeq()
@@ -87,7 +83,7 @@ func (v *view) Get(key []byte, visit func([]byte) error) (bool, error) {
 	return true, v.useValue(item, r, visit)
 }
 
-// GetMany implements [mvcc.ManyView]. When a value is not in the system's page cache, it announces
+// GetMany implements [mvcc.View]. When a value is not in the system's page cache, it announces
 // all later ones. So the disk fetches them together, and the thread need not sleep for each.
 func (v *view) GetMany(keys [][]byte, use func(int, []byte) error) error {
 	var i int

@@ -42,7 +42,7 @@ func TestGetManyAgreesWithGet(t *testing.T) {
 	defer v.Close()
 	for _, keys := range [][][]byte{keys[1:4], keys, keys} { // none, some and most are cached
 		got := make([][]byte, len(keys))
-		err := mvcc.GetMany(v, keys, func(i int, value []byte) error {
+		err := v.GetMany(keys, func(i int, value []byte) error {
 			got[i] = append(got[i], value...)
 			return nil
 		})
@@ -69,7 +69,7 @@ func TestGetManyVerifiesValues(t *testing.T) {
 	require.NoError(t, err)
 	v := shared.View()
 	defer v.Close()
-	err = mvcc.GetMany(v, keys, func(i int, _ []byte) error {
+	err = v.GetMany(keys, func(i int, _ []byte) error {
 		assert.NotEqual(t, 1, i, "got the damaged value")
 		return nil
 	})

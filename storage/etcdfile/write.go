@@ -65,29 +65,31 @@ func Create(path string, v mvcc.View, members []*pb.Member) error {
 func plan(v mvcc.View, members []*pb.Member) (layout, error) {
 	planned, err := writeNodes(nil, blankView{v}, members)
 	if errors.Is(err, mvcc.ErrDamaged) {
-		mvcc.ReportLoss(v, err)
+		v.ReportLoss(err)
 	}
 	return planned, err
 }
 
-// blankView has zeros in place of the values of changes, so most of these need not be read.
+// blankView has zeros in place of the values of changes, so most of these need not be read. It
+// does not check for lost records: write does that, when it reads the same view in full.
 type blankView struct{ mvcc.View }
 
-// Scan implements mvcc.View, for a range that includes all changes.
-func (v blankView) Scan(from, to []byte, visit func(key, value []byte) error) error {
+// ScanAll implements [mvcc.View].
+func (v blankView) ScanAll(visit func(key, value []byte) error) error {
+	from, to := mvcc.AllKeys()
 	first, end := mvcc.PartialBatchKeys(mvcc.Meta{Revision: -1}) // all changes
-	if err := v.View.Scan(from, first, visit); err != nil {
+	if err := v.Scan(from, first, visit); err != nil {
 		return err
 	}
 	var zeros []byte
-	err := mvcc.ScanOutlines(v.View, first, end, func(key []byte, o mvcc.Outline) error {
+	err := v.ScanOutlines(first, end, func(key []byte, o mvcc.Outline) error {
 		zeros = slices.Grow(zeros, o.Size)
 		return visit(key, zeros[:o.Size])
 	})
 	if err != nil {
 		return err
 	}
-	return v.View.Scan(end, to, visit)
+	return v.Scan(end, to, visit)
 }
 
 var errLayout = errors.New("the records have changed since they were counted")

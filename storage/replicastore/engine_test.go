@@ -142,7 +142,9 @@ type plainStorage struct {
 	dir    string
 }
 
-func (s *plainStorage) View() mvcc.View { return plainView{s.Memory.View(), s} }
+func (s *plainStorage) View() mvcc.View {
+	return mvcc.UncheckedView{Records: plainView{s.Memory.View(), s}}
+}
 
 func (s *plainStorage) Commit(b *mvcc.Batch) error {
 	if err := s.engine.fail("commit", s.dir); err != nil {

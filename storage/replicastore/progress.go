@@ -30,11 +30,9 @@ type reportingView struct {
 	progress func()
 }
 
-var _ mvcc.OutlineView = reportingView{}
-
-// ScanOutlines implements [mvcc.OutlineView].
+// ScanOutlines implements [mvcc.View].
 func (v reportingView) ScanOutlines(from, to []byte, visit func([]byte, mvcc.Outline) error) error {
-	return mvcc.ScanOutlines(v.View, from, to, func(key []byte, o mvcc.Outline) error {
+	return v.View.ScanOutlines(from, to, func(key []byte, o mvcc.Outline) error {
 		v.progress()
 		return visit(key, o)
 	})

@@ -163,7 +163,7 @@ func TestCorruptionStopsTheServer(t *testing.T) {
 			s.replace(t)
 		}
 		view := backendOf(s.current).View()
-		mvcc.ReportLoss(view, mvcc.ErrDamaged)
+		view.ReportLoss(mvcc.ErrDamaged)
 		view.Close()
 		requireFailure := func(want error) {
 			select {
