@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/server/httpaccess"
 	"zebu/test/harness/zktest"
 )
 
@@ -73,7 +74,7 @@ func TestAllowedNeedsEveryPermission(t *testing.T) {
 	s, _ := startServer(t, cfg)
 	owner := newClient(t, s)
 	owner.Auth("digest", "super:test")
-	remote := netip.MustParseAddr("10.1.2.3")
+	guard, remote := s.NewGuard(nil), netip.MustParseAddr("10.1.2.3")
 	for _, perms := range []int32{proto.PermAll, proto.PermAll &^ proto.PermAdmin, proto.PermRead, 0} {
 		owner.Must(1, proto.OpSetACL, &proto.SetACLRequest{
 			Path:    "/",
@@ -91,7 +92,11 @@ func TestAllowedNeedsEveryPermission(t *testing.T) {
 			{"digest", "super:test", remote, true, true},
 			{"nonsense", "", remote, false, false},
 		} {
-			authenticated, permitted := s.Allowed(tt.scheme, []byte(tt.auth), tt.from, proto.PermAll)
+			var f httpaccess.Facts
+			v := &httpaccess.Visit{Scheme: tt.scheme, Data: tt.auth, Remote: tt.from}
+			require.NoError(t, guard.Inspect(t.Context(), httpaccess.Administration, v, &f))
+			authenticated := f.AuthLevel != httpaccess.BadCredentials
+			permitted := f.AuthLevel > httpaccess.NoPermission
 			if authenticated != tt.authenticated || permitted != tt.permitted {
 				t.Errorf("perms %d, %s %q from %v: %t %t; want %t %t", perms, tt.scheme, tt.auth,
 					tt.from, authenticated, permitted, tt.authenticated, tt.permitted)

@@ -15,7 +15,7 @@ import (
 	"zebu/zab"
 )
 
-// TransferLeadership implements [status.LeaderMover].
+// TransferLeadership implements admin.Node.
 func (s *Server) TransferLeadership(
 	ctx context.Context, to proto.ServerID,
 ) (proto.ServerID, error) {

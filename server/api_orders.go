@@ -13,7 +13,7 @@ import (
 	"zebu/server/clientlimit"
 )
 
-// Orders implements [optional.OrderTaker].
+// Orders implements admin.Node.
 func (s *Server) Orders() adminaction.List {
 	r := s.state.RLock()
 	defer s.state.RUnlock()
@@ -23,7 +23,7 @@ func (s *Server) Orders() adminaction.List {
 	})
 }
 
-// SessionOf implements [optional.OrderTaker].
+// SessionOf implements admin.Node.
 func (s *Server) SessionOf(path string) (proto.SessionID, error) {
 	r := s.state.RLock()
 	defer s.state.RUnlock()
@@ -38,7 +38,7 @@ func (s *Server) SessionOf(path string) (proto.SessionID, error) {
 	return node.Owner(), nil
 }
 
-// Order implements [optional.OrderTaker].
+// Order implements admin.Node.
 func (s *Server) Order(
 	ctx context.Context, req adminaction.Request, by audit.Caller,
 ) (adminaction.Answer, error) {

@@ -202,5 +202,5 @@ func (a *statusAPI) ResetServer() {
 // ResetConns implements [status.Source].
 func (a *statusAPI) ResetConns() { a.clients.ResetConns() }
 
-// ShedConnections implements [status.ConnectionShedder].
+// ShedConnections implements admin.Node.
 func (a *statusAPI) ShedConnections(percentage int) int { return a.clients.Shed(percentage) }

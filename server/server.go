@@ -10,7 +10,6 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/monitor/journal"
-	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/monitor/metrics"
 	"zebu/internal/monitor/status"
 	"zebu/internal/security/audit"
@@ -21,11 +20,9 @@ import (
 	"zebu/server/internal/env"
 	"zebu/server/internal/health"
 	"zebu/server/internal/keyspace"
-	"zebu/server/internal/optional"
 	"zebu/server/internal/state"
 	"zebu/server/internal/visitor"
 	"zebu/storage"
-	"zebu/storage/backup"
 	"zebu/storage/inuse"
 	"zebu/storage/replicastore"
 	"zebu/transport/peerport"
@@ -268,10 +265,9 @@ func (s *Server) makeAPIs() {
 		snapshots: s.snapshots,
 	}
 	s.consoleAPI = &consoleAPI{
-		state:    s.state,
-		security: s.security,
-		clients:  s.clients,
-		loop:     s.loop.loopHandle,
+		state:   s.state,
+		clients: s.clients,
+		loop:    s.loop.loopHandle,
 	}
 }
 
@@ -377,15 +373,3 @@ func (s *Server) NewGuard(etcdPorts []httpaccess.Port) *httpaccess.Guard {
 }
 
 var _ status.Source = (*Server)(nil)
-
-// The packages admin and status find these abilities by type assertion.
-var (
-	_ backup.Source            = (*Server)(nil)
-	_ optional.OrderTaker      = (*Server)(nil)
-	_ optional.GuardSource     = (*Server)(nil)
-	_ optional.IncidentSource  = (*Server)(nil)
-	_ memberinfo.Source        = (*Server)(nil)
-	_ status.ConnectionShedder = (*Server)(nil)
-	_ status.LeaderMover       = (*Server)(nil)
-	_ status.SubjectAuthorizer = (*Server)(nil)
-)

@@ -17,10 +17,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"zebu/internal/monitor/journal"
 	"zebu/internal/monitor/status"
+	"zebu/internal/security/audit"
 	"zebu/internal/sys/httpserver"
 	"zebu/internal/sys/sock"
+	"zebu/proto"
+	"zebu/proto/adminaction"
 	"zebu/server/httpaccess"
+	"zebu/storage/backup"
 )
 
 const (
@@ -31,8 +36,28 @@ const (
 	maxConcurrent = 8                // commands that can run at the same time; others wait
 )
 
-// Options are the settings of [New].
+// Node is what the routes need of a server in addition to its [status.Report].
+type Node interface {
+	backup.Source
+	ID() proto.ServerID
+	Incidents() *journal.Journal
+	// TransferLeadership makes another voter the leader. With [proto.NoServer], this server
+	// chooses one. It returns the leader that this server knows afterwards, even with an error.
+	TransferLeadership(ctx context.Context, to proto.ServerID) (proto.ServerID, error)
+	// ShedConnections closes each connection with a probability in percent, and returns how many it
+	// has closed. The sessions stay.
+	ShedConnections(percentage int) int
+	// Order returns when this server obeys the order, and records an event. A refusal is an error.
+	Order(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
+	// Orders returns the limits that apply now, and the sessions that are about to end.
+	Orders() adminaction.List
+	// SessionOf returns the owner of an ephemeral node.
+	SessionOf(path string) (proto.SessionID, error)
+}
+
+// Options are the settings of [New]. Node, Report and Guard are required.
 type Options struct {
+	Node   Node
 	Report *status.Report
 	Log    *zap.Logger      // optional
 	Level  *zap.AtomicLevel // without it, the command log_level does not exist
@@ -42,12 +67,7 @@ type Options struct {
 	IdleTimeout time.Duration // admin.idleTimeout, between two requests of a connection
 	Pprof       bool          // zebu.pprof: serve Go's profiles under /debug/pprof/
 	ExportJVM   bool          // as in [MetricsOptions]
-	// Names are the host names of this server. A request with an Origin header can change
-	// something only if its page comes from this server: from one of these names, an IP address or
-	// localhost.
-	Names []string
-	// Guard decides who may use the routes that give or change data or settings. If it is nil, the
-	// source of Report provides it.
+	// Guard decides who may use the routes that give or change data or settings.
 	Guard *httpaccess.Guard
 	// Console is served under /console/, unless it is nil.
 	Console http.Handler
@@ -84,9 +104,6 @@ func Handler(o Options) http.Handler {
 	o.CommandURL = "/" + strings.Trim(o.CommandURL, "/")
 	if o.CommandURL == "/" {
 		o.CommandURL = "/commands"
-	}
-	if o.Guard == nil {
-		o.Guard = defaultGuard(o)
 	}
 	mux := http.NewServeMux()
 	c := newCommands(o)

@@ -22,15 +22,17 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/conf"
 	"zebu/internal/monitor/status"
 	"zebu/internal/monitor/status/statustest"
+	"zebu/proto"
 )
 
 // ask sends a request and returns the status code, the header and the body of the answer.
 func ask(t *testing.T, h http.Handler, method, path, auth, body string) (int, http.Header, string) {
 	t.Helper()
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	r.RemoteAddr = "127.0.0.1:5000"
+	r.Host, r.RemoteAddr = "127.0.0.1:8080", "127.0.0.1:5000"
 	if auth != "" {
 		r.Header.Set("Authorization", auth)
 	}
@@ -141,6 +143,7 @@ func sorted(s string) string {
 var remedy = regexp.MustCompile(`: this needs an administrator[^"]*`)
 
 func TestCommandsAsApache(t *testing.T) {
+	g := startGuarded(t, allowAnonymous)
 	for _, tt := range apacheCases {
 		b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", tt.golden+".txt"))
 		require.NoError(t, err)
@@ -149,7 +152,8 @@ func TestCommandsAsApache(t *testing.T) {
 		if norm == nil {
 			norm = func(s string) string { return s }
 		}
-		gotCode, header, got := ask(t, Handler(Options{Report: statustest.New().Report()}), method, "/commands"+tt.path, tt.auth, "")
+		h := g.with(Options{Report: statustest.New().Report()})
+		gotCode, header, got := ask(t, h, method, "/commands"+tt.path, tt.auth, "")
 		if strconv.Itoa(gotCode) != code {
 			t.Errorf("%s: status %d, Apache %s", tt.golden, gotCode, code)
 		}
@@ -165,7 +169,8 @@ func TestCommandsAsApache(t *testing.T) {
 }
 
 func TestEveryAliasIsJSON(t *testing.T) {
-	h := Handler(Options{Report: statustest.New().Report()})
+	g := startGuarded(t, allowAnonymous)
+	h := g.with(Options{Report: statustest.New().Report()})
 	for _, cmd := range table {
 		for _, name := range cmd.names {
 			var v map[string]any
@@ -179,9 +184,10 @@ func TestEveryAliasIsJSON(t *testing.T) {
 }
 
 func TestNotServing(t *testing.T) {
+	g := startGuarded(t, nil)
 	f := statustest.New()
 	f.Now.Serving = false
-	h := Handler(Options{Report: f.Report()})
+	h := g.with(Options{Report: f.Report()})
 	for path, serves := range map[string]bool{"ruok": false, "srvr": false, "restore": false, "envi": true, "mntr": true, "zabstate": true} {
 		code, _, body := ask(t, h, http.MethodGet, "/commands/"+path, "", "")
 		assert.NotEqual(t, serves, strings.Contains(body, status.ErrNotServing),
@@ -191,7 +197,8 @@ func TestNotServing(t *testing.T) {
 }
 
 func TestMethods(t *testing.T) {
-	h := Handler(Options{Report: statustest.New().Report()})
+	g := startGuarded(t, nil)
+	h := g.with(Options{Report: statustest.New().Report()})
 	for _, tt := range []struct {
 		method, path string
 		code         int
@@ -213,10 +220,11 @@ func rawHeader(h map[string][]string, name string) string { return strings.Join(
 const longInterval = 1000 * time.Hour
 
 func TestSnapshot(t *testing.T) {
+	g := startGuarded(t, nil)
 	dir := t.TempDir()
 	f := statustest.New()
 	report := f.Report()
-	h := Handler(Options{Report: report, RateInterval: longInterval, TempDir: dir})
+	h := g.with(Options{Report: report, RateInterval: longInterval, TempDir: dir})
 	const path, super = "/commands/snapshot", "digest super:test"
 	code, _, body := ask(t, h, http.MethodGet, path, "digest other:test", "")
 	assert.Equal(t, 403, code, "not allowed")
@@ -232,7 +240,7 @@ func TestSnapshot(t *testing.T) {
 	code, _, _ = ask(t, h, http.MethodGet, path, super, "")
 	assert.Equal(t, 429, code, "second")
 	assert.EqualValues(t, 1, report.Metrics.SnapshotRateLimitedCount.Count(), "second")
-	h = Handler(Options{Report: report, RateInterval: -1, TempDir: dir})
+	h = g.with(Options{Report: report, RateInterval: -1, TempDir: dir})
 	code, header, body = ask(t, h, http.MethodGet, path+"?streaming=false", super, "")
 	if code != 200 || rawHeader(header, "last_zxid") != "0x92" || !strings.Contains(body, `"command" : "snapshot"`) {
 		t.Errorf("not streaming: %d %v %s", code, header, body)
@@ -240,14 +248,15 @@ func TestSnapshot(t *testing.T) {
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err, "left behind")
 	assert.Empty(t, left, "left behind")
-	h = Handler(Options{Report: report, NoSnapshot: true})
+	h = g.with(Options{Report: report, NoSnapshot: true})
 	code, _, _ = ask(t, h, http.MethodGet, path, super, "")
 	assert.Equal(t, 503, code, "switched off")
 }
 
 func TestRestore(t *testing.T) {
+	g := startGuarded(t, nil)
 	report := statustest.New().Report()
-	h := Handler(Options{Report: report, RateInterval: -1})
+	h := g.with(Options{Report: report, RateInterval: -1})
 	const path, super = "/commands/restore", "digest super:test"
 	code, _, body := ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
 	assert.Equal(t, 200, code)
@@ -256,18 +265,19 @@ func TestRestore(t *testing.T) {
 	code, _, _ = ask(t, h, http.MethodPost, path, super, "junk")
 	assert.Equal(t, 500, code, "junk")
 	assert.EqualValues(t, 1, report.Metrics.RestoreErrorCount.Count(), "junk")
-	h = Handler(Options{Report: report})
+	h = g.with(Options{Report: report})
 	for _, want := range []int{200, 429} {
 		code, _, _ := ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
 		assert.Equal(t, want, code)
 	}
-	h = Handler(Options{Report: report, NoRestore: true})
+	h = g.with(Options{Report: report, NoRestore: true})
 	code, _, _ = ask(t, h, http.MethodPost, path, super, statustest.Snapshot)
 	assert.Equal(t, 503, code, "switched off")
 }
 
 // TestErrorMessages checks that no failed command answers with "error": null.
 func TestErrorMessages(t *testing.T) {
+	g := startGuarded(t, nil)
 	const super = "digest super:test"
 	report := statustest.New().Report()
 	limited := Options{Report: report, RateInterval: longInterval, TempDir: t.TempDir()}
@@ -285,7 +295,7 @@ func TestErrorMessages(t *testing.T) {
 		{"restore off", Options{Report: report, NoRestore: true}, http.MethodPost, "restore", 1, "admin.restore.enabled"},
 		{"snapshot off", Options{Report: report, NoSnapshot: true}, http.MethodGet, "snapshot", 1, "admin.snapshot.enabled"},
 	} {
-		h := Handler(tt.options)
+		h := g.with(tt.options)
 		var code int
 		var body string
 		for range tt.times {
@@ -298,7 +308,9 @@ func TestErrorMessages(t *testing.T) {
 }
 
 func TestForwardedForIsIgnored(t *testing.T) {
-	h := Handler(Options{Report: statustest.New().Report()})
+	g := startGuarded(t, func(c *conf.Config) { c.Admin.SuperOnly = false })
+	g.setACL("/", grant(proto.PermAll, "ip", "10.0.0.0/8"))
+	h := g.with(Options{Report: statustest.New().Report()})
 	r := httptest.NewRequest(http.MethodGet, "/commands/snapshot", nil)
 	r.RemoteAddr = "127.0.0.1:5000"
 	r.Header.Set("Authorization", "ip")
@@ -306,11 +318,14 @@ func TestForwardedForIsIgnored(t *testing.T) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	assert.Equal(t, http.StatusForbidden, w.Code)
+	granted := g.ask(visitor{from: "10.0.0.1"}, guardedRoutes["snapshot"], nil)
+	assert.Equal(t, http.StatusOK, granted.Code, "from that address: %s", granted.Body)
 }
 
 func TestLogLevel(t *testing.T) {
+	g := startGuarded(t, nil)
 	level := zap.NewAtomicLevel()
-	h := Handler(Options{Report: statustest.New().Report(), Level: &level})
+	h := g.with(Options{Report: statustest.New().Report(), Level: &level})
 	const path = "/commands/log_level"
 	assert.Contains(t, get(t, h, path), `"level" : "info"`)
 	code, _, _ := ask(t, h, http.MethodPut, path+"?level=debug", "", "")
@@ -330,13 +345,15 @@ func TestLogLevel(t *testing.T) {
 }
 
 func TestSystemProperties(t *testing.T) {
-	body := get(t, Handler(Options{Report: statustest.New().Report()}), "/commands/sysp")
+	g := startGuarded(t, allowAnonymous)
+	body := get(t, g.with(Options{Report: statustest.New().Report()}), "/commands/sysp")
 	assert.Regexp(t,
 		`^\{\n  "zookeeper\.preAllocSize" : "64",\n  "zookeeper\.snapCount" : "100",\n`, body)
 }
 
 func TestCommandURLAndPprof(t *testing.T) {
-	h := Handler(Options{Report: statustest.New().Report(), CommandURL: "/zk/", Pprof: true})
+	g := startGuarded(t, allowAnonymous)
+	h := g.with(Options{Report: statustest.New().Report(), CommandURL: "/zk/", Pprof: true})
 	assert.Contains(t, get(t, h, "/zk/ruok"), `"ruok"`)
 	assert.Contains(t, get(t, h, "/zk"), `<a href="/zk/ruok">`)
 	code, _, _ := ask(t, h, http.MethodGet, "/debug/pprof/cmdline", "", "")
@@ -344,7 +361,8 @@ func TestCommandURLAndPprof(t *testing.T) {
 }
 
 func TestRunServesAndStops(t *testing.T) {
-	s, err := New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:0"})
+	g := startGuarded(t, nil)
+	s, err := New(g.complete(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:0"}))
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -356,18 +374,19 @@ func TestRunServesAndStops(t *testing.T) {
 	assert.Contains(t, string(body), `"command" : "ruok"`)
 	cancel()
 	assert.NoError(t, <-done)
-	_, err = New(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:65536"})
+	_, err = New(g.complete(Options{Report: statustest.New().Report(), Addr: "127.0.0.1:65536"}))
 	assert.Error(t, err, "an impossible address is accepted")
 }
 
 func TestHandlerPanicIsLogged(t *testing.T) {
+	g := startGuarded(t, nil)
 	core, logs := observer.New(zap.InfoLevel)
-	s, err := New(Options{
+	s, err := New(g.complete(Options{
 		Report:  statustest.New().Report(),
 		Log:     zap.New(core),
 		Addr:    "127.0.0.1:0",
 		Console: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") }),
-	})
+	}))
 	require.NoError(t, err)
 	done := make(chan error, 1)
 	go func() { done <- s.Run(t.Context()) }()
@@ -394,8 +413,10 @@ func TestJSONStrings(t *testing.T) {
 // TestTextIsEscaped checks that answers contain no control characters of a terminal and lose no
 // text.
 func TestTextIsEscaped(t *testing.T) {
+	g := startGuarded(t, nil)
 	const name = "größe\x1b[2J\u009b1m\u202e\n"
-	body := get(t, Handler(Options{Report: statustest.New().Report()}), "/commands/"+url.PathEscape(name))
+	h := g.with(Options{Report: statustest.New().Report()})
+	body := get(t, h, "/commands/"+url.PathEscape(name))
 	var answer struct{ Command string }
 	err := json.Unmarshal([]byte(body), &answer)
 	require.NoError(t, err)
@@ -406,6 +427,7 @@ func TestTextIsEscaped(t *testing.T) {
 
 // TestCommandURLIsLiteral uses paths that have a meaning for ServeMux, or that other handlers have.
 func TestCommandURLIsLiteral(t *testing.T) {
+	g := startGuarded(t, nil)
 	for path, escaped := range map[string]string{
 		"/a{":                "/a%7B",
 		"/{a}":               "/%7Ba%7D",
@@ -414,7 +436,7 @@ func TestCommandURLIsLiteral(t *testing.T) {
 		"/debug/pprof":       "/debug/pprof",
 		"/debug/pprof/trace": "/debug/pprof/trace",
 	} {
-		h := Handler(Options{Report: statustest.New().Report(), CommandURL: path, Pprof: true})
+		h := g.with(Options{Report: statustest.New().Report(), CommandURL: path, Pprof: true})
 		code, _, body := ask(t, h, http.MethodGet, escaped+"/ruok", "", "")
 		assert.Equal(t, 200, code, "%s, body: %s", path, body)
 		assert.Contains(t, get(t, h, escaped), `href="`+escaped+`/ruok"`, path)

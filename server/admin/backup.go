@@ -31,14 +31,10 @@ type sendFunc func(context.Context, *backup.Request, *backup.Writer) error
 
 // handleBackups adds the routes for zebu backup.
 func (c *commands) handleBackups(mux *http.ServeMux) {
-	source, ok := c.Report.Source.(backup.Source)
-	if !ok {
-		return
-	}
 	b := &backups{c, make(chan struct{}, maxBackups)}
-	mux.Handle("GET "+backup.Path+"position", b.handler(source.SendPosition))
-	mux.Handle("GET "+backup.Path+"snapshot", b.handler(b.limitRate(source.SendSnapshot)))
-	mux.Handle("GET "+backup.Path+"log", b.handler(source.SendLog))
+	mux.Handle("GET "+backup.Path+"position", b.handler(c.Node.SendPosition))
+	mux.Handle("GET "+backup.Path+"snapshot", b.handler(b.limitRate(c.Node.SendSnapshot)))
+	mux.Handle("GET "+backup.Path+"log", b.handler(c.Node.SendLog))
 }
 
 // limitRate applies the rate limit of the snapshot command.

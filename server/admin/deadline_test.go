@@ -49,6 +49,7 @@ func (w *deadlineRecorder) Write(b []byte) (int, error) {
 }
 
 func TestSlowCommandIsAnswered(t *testing.T) {
+	g := startGuarded(t, nil)
 	synctest.Test(t, func(t *testing.T) {
 		report := statustest.New().Report()
 		report.Source = slowSource{report.Source}
@@ -60,7 +61,7 @@ func TestSlowCommandIsAnswered(t *testing.T) {
 			r := httptest.NewRequest(tt.method, "/commands/"+tt.path, strings.NewReader(tt.body))
 			r.Header.Set("Authorization", "digest super:test")
 			w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
-			Handler(Options{Report: report}).ServeHTTP(w, r)
+			g.with(Options{Report: report}).ServeHTTP(w, r)
 			assert.Contains(t, w.Body.String(), tt.want, "%s with body %q", tt.path, tt.body)
 		}
 	})

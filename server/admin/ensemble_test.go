@@ -26,6 +26,7 @@ var (
 // TestMembersAsApache compares the commands with the answers of a leader, a follower and an
 // observer of Apache ZooKeeper 3.9.5.
 func TestMembersAsApache(t *testing.T) {
+	g := startGuarded(t, allowAnonymous)
 	// compare only names and their order
 	names := func(s string) string { return fields.ReplaceAllString(s, ": N") }
 	unordered := func(s string) string {
@@ -56,7 +57,8 @@ func TestMembersAsApache(t *testing.T) {
 			b, err := os.ReadFile(filepath.Join("testdata", "apache-3.9.5", string(mode), command+".txt"))
 			require.NoError(t, err)
 			_, want, _ := strings.Cut(string(b), "\n")
-			got := get(t, Handler(Options{Report: statustest.NewMember(mode).Report()}), "/commands/"+command)
+			h := g.with(Options{Report: statustest.NewMember(mode).Report()})
+			got := get(t, h, "/commands/"+command)
 			if command == "dump" {
 				want, got = unorderedIDs(want), unorderedIDs(got)
 			}
@@ -85,16 +87,18 @@ func unorderedIDs(s string) string {
 }
 
 func TestObserverStatReset(t *testing.T) {
+	g := startGuarded(t, allowAnonymous)
 	f := statustest.NewMember(status.Leader)
-	get(t, Handler(Options{Report: f.Report()}), "/commands/orst")
+	get(t, g.with(Options{Report: f.Report()}), "/commands/orst")
 	assert.Equal(t, []string{"ResetObservers"}, f.Calls())
 }
 
 // TestReadOnlyMember checks that a server without a quorum answers like a standalone server.
 func TestReadOnlyMember(t *testing.T) {
+	g := startGuarded(t, allowAnonymous)
 	f := statustest.NewMember(status.Follower)
 	f.Now.Mode = status.ReadOnly
-	h := Handler(Options{Report: f.Report()})
+	h := g.with(Options{Report: f.Report()})
 	for command, want := range map[string]string{
 		"leader":      `"error" : "server is not initialized"`,
 		"voting_view": `"current_config" : { }`,

@@ -84,6 +84,7 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 		server: s,
 		guard:  g,
 		handler: Handler(Options{
+			Node:         s,
 			Report:       s.Report(),
 			Level:        &level,
 			Pprof:        true,
@@ -94,6 +95,17 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 		}),
 	}
 }
+
+func allowAnonymous(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousAllow }
+
+// complete adds the server and its guard to options. Their report may be that of a fake.
+func (g *guarded) complete(o Options) Options {
+	o.Node, o.Guard = g.server, g.guard
+	return o
+}
+
+// with returns a handler for the completed options.
+func (g *guarded) with(o Options) http.Handler { return Handler(g.complete(o)) }
 
 // visitor describes requests. Empty fields stand for "ip" and 127.0.0.1.
 type visitor struct {

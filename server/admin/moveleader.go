@@ -24,12 +24,8 @@ func moveLeader(c *commands, r *request) reply {
 		}
 		to, r.visit.Event.Target = proto.ServerID(id), strconv.FormatInt(id, 10)
 	}
-	source, ok := c.Report.Source.(status.LeaderMover)
-	if !ok {
-		return reply{code: http.StatusNotImplemented, err: "This server cannot transfer leadership"}
-	}
 	self := c.Report.Server().ServerID
-	leader, err := source.TransferLeadership(r.Context(), to)
+	leader, err := c.Node.TransferLeadership(r.Context(), to)
 	out := reply{data: object{{"server_id", int64(self)}}}
 	if leader != proto.NoServer {
 		out.data.set("leader_id", int64(leader))

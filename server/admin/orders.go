@@ -10,12 +10,9 @@ import (
 	"zebu/proto/adminaction"
 	"zebu/server/clientlimit"
 	"zebu/server/httpaccess"
-	"zebu/server/internal/optional"
 )
 
 // This file has the commands that limit a client or end a session. ZooKeeper does not have them.
-
-var takesNoOrders = reply{code: http.StatusNotImplemented, err: "Admin actions are not supported"}
 
 func orderCommand(name string, action adminaction.Action) *command {
 	return &command{
@@ -30,15 +27,11 @@ func orderCommand(name string, action adminaction.Action) *command {
 }
 
 func giveOrder(c *commands, r *request, action adminaction.Action) reply {
-	source, ok := c.Report.Source.(optional.OrderTaker)
-	if !ok {
-		return takesNoOrders
-	}
 	query := r.URL.Query()
 	var path string
 	if strings.HasPrefix(query.Get("session"), "/") {
 		path = query.Get("session")
-		owner, err := source.SessionOf(path)
+		owner, err := c.Node.SessionOf(path)
 		if err != nil {
 			return reply{code: http.StatusConflict, err: err.Error()}
 		}
@@ -52,7 +45,7 @@ func giveOrder(c *commands, r *request, action adminaction.Action) reply {
 	if query.Has("dry_run") {
 		req.DryRun, r.visit.Event.Operation = true, ""
 	}
-	a, err := source.Order(r.Context(), req, r.visit.Caller())
+	a, err := c.Node.Order(r.Context(), req, r.visit.Caller())
 	if err != nil {
 		return reply{code: http.StatusConflict, err: err.Error()}
 	}
@@ -87,12 +80,8 @@ func serverIDs(ids []proto.ServerID) (out list) {
 }
 
 func listOrders(c *commands, _ *request) reply {
-	source, ok := c.Report.Source.(optional.OrderTaker)
-	if !ok {
-		return takesNoOrders
-	}
 	var limits, sessions list
-	all := source.Orders()
+	all := c.Node.Orders()
 	for _, l := range all.Limits {
 		limits = append(limits, describeLimit(l))
 	}

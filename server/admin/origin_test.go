@@ -16,8 +16,10 @@ import (
 // TestWebPagesChangeNothing sends the requests that a browser sends for web pages of another server
 // and of this one.
 func TestWebPagesChangeNothing(t *testing.T) {
+	g := startGuarded(t, nil)
 	level := zap.NewAtomicLevel()
-	h := Handler(Options{Report: statustest.New().Report(), Level: &level, RateInterval: -1, TempDir: t.TempDir(), Names: []string{"zk1.example.com"}})
+	h := g.with(Options{Report: statustest.New().Report(), Level: &level, RateInterval: -1, TempDir: t.TempDir()})
+	g.guard.Names = []string{"zk1.example.com"}
 	ask := func(method, path, host, origin string) int {
 		r := httptest.NewRequest(method, "/commands/"+path, strings.NewReader(statustest.Snapshot))
 		r.Host, r.RemoteAddr = host, "127.0.0.1:5000"
@@ -71,7 +73,8 @@ func TestWebPagesChangeNothing(t *testing.T) {
 
 // Browsers send no Origin for links and images, and Sec-Fetch-Site only to HTTPS and localhost.
 func TestLinksAndImagesChangeNothing(t *testing.T) {
-	h := Handler(Options{Report: statustest.New().Report()})
+	g := startGuarded(t, allowAnonymous)
+	h := g.with(Options{Report: statustest.New().Report()})
 	const browser = "User-Agent: Mozilla/5.0\nAccept-Language: en\n"
 	for _, tt := range []struct {
 		host, headers string

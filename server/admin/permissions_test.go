@@ -18,7 +18,6 @@ import (
 	"zebu/conf"
 	"zebu/internal/monitor/journal"
 	"zebu/internal/monitor/memberinfo"
-	"zebu/internal/monitor/status"
 	"zebu/internal/monitor/traffic"
 	"zebu/proto"
 	"zebu/server/httpaccess"
@@ -39,16 +38,9 @@ func (g *guarded) inspect(need httpaccess.Need, scheme, data string) httpaccess.
 	return f
 }
 
-// An administrator needs all five permissions on /, by whichever way the server is asked.
+// An administrator needs all five permissions on /, with a password as with a certificate.
 func TestFourPermissionsAreNotEnough(t *testing.T) {
 	g := startGuarded(t, func(c *conf.Config) { c.Auth.Schemes = append(c.Auth.Schemes, "x509") })
-	// A source that is no server has a guard of its own.
-	type otherSource struct {
-		status.Source
-		status.SubjectAuthorizer
-	}
-	source := g.server.Report().Source
-	report := &status.Report{Source: otherSource{source, g.server}}
 	cert := certstest.Client(t, certstest.Authority(t, "clients"), "app")
 	withCert := &httpaccess.Visit{Scheme: "x509", TLS: &tls.ConnectionState{PeerCertificates: cert.Chain()}}
 	subject, _ := withCert.Subject()
@@ -61,10 +53,12 @@ func TestFourPermissionsAreNotEnough(t *testing.T) {
 		}
 		what := []any{"permissions %05b", granted}
 		assert.Equal(t, want, g.inspect(httpaccess.Administration, "digest", "test:test").AuthLevel, what...)
-		assert.Equal(t, want, authLevelAt(report, &httpaccess.Visit{Scheme: "digest", Data: "test:test"}), what...)
-		assert.Equal(t, want, authLevelAt(report, withCert), what...)
+		var f httpaccess.Facts
+		require.NoError(t, g.guard.Inspect(t.Context(), httpaccess.Administration, withCert, &f))
+		assert.Equal(t, want, f.AuthLevel, what...)
 	}
-	assert.Equal(t, httpaccess.BadCredentials, authLevelAt(report, &httpaccess.Visit{Scheme: "unknown", Data: "x"}))
+	unknown := g.inspect(httpaccess.Administration, "unknown", "x")
+	assert.Equal(t, httpaccess.BadCredentials, unknown.AuthLevel)
 }
 
 // A password that gives one permission more than anyone has is a credential.
@@ -169,7 +163,7 @@ func TestDownloadEndsWithThePermission(t *testing.T) {
 // Otherwise anyone could keep the backups from running.
 func TestRefusedBackupDoesNotUseUpTheRateLimit(t *testing.T) {
 	g := startGuarded(t, withRootACL)
-	g.handler = Handler(Options{Report: g.server.Report(), Guard: g.guard, RateInterval: 1000 * time.Hour})
+	g.handler = g.with(Options{Report: g.server.Report(), RateInterval: 1000 * time.Hour})
 	g.setACL("/", ownerAll)
 	assert.Equal(t, http.StatusForbidden, g.ask(visitor{}, guardedRoutes["backup"], nil).Code)
 	assert.Equal(t, http.StatusOK, g.ask(visitor{auth: asOwner}, guardedRoutes["backup"], nil).Code)

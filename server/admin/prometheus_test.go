@@ -91,10 +91,11 @@ func TestPrometheusText(t *testing.T) {
 }
 
 func TestAdminServerHasMetrics(t *testing.T) {
+	g := startGuarded(t, nil)
 	o := Options{Report: statustest.New().Report(), ExportJVM: true}
-	body := get(t, Handler(o), "/metrics")
+	body := get(t, g.with(o), "/metrics")
 	assert.Contains(t, body, "\nzebu_serving 1\n")
 	assert.Contains(t, body, "\ngo_goroutines ")
 	o.CommandURL = "/metrics"
-	assert.Contains(t, get(t, Handler(o), "/metrics"), "/metrics/ruok", "the commands have that path")
+	assert.Contains(t, get(t, g.with(o), "/metrics"), "/metrics/ruok", "it is the commands' path")
 }

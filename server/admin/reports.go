@@ -13,12 +13,12 @@ import (
 	"zebu/internal/monitor/traffic"
 	"zebu/internal/text/terminal"
 	"zebu/server/httpaccess"
-	"zebu/server/internal/optional"
 )
 
 // reports serves zebu's own reports about clients, on the AdminServer and on the client ports of
 // 'zebu etcd'. They need neither a leader nor a loop that runs.
 type reports struct {
+	node   Node
 	report *status.Report
 	// view returns an error if the visitor gets no answer at all.
 	view  func(*http.Request, *httpaccess.Visit) (httpaccess.View, error)
@@ -28,14 +28,12 @@ type reports struct {
 // mount adds the routes.
 func (h *reports) mount(mux *http.ServeMux) {
 	h.slots = make(chan struct{}, maxConcurrent)
-	mux.Handle("GET "+traffic.Path, h.handler(trafficOf(h.report)))
-	if source, ok := h.report.Source.(optional.IncidentSource); ok {
-		mux.Handle("GET "+journal.Path, h.handler(eventsOf(source)))
-	}
+	mux.Handle("GET "+traffic.Path, h.handler(trafficOf(h.node, h.report)))
+	mux.Handle("GET "+journal.Path, h.handler(eventsOf(h.node)))
 }
 
 func addReports(mux *http.ServeMux, o Options) {
-	h := &reports{report: o.Report}
+	h := &reports{node: o.Node, report: o.Report}
 	h.view = func(r *http.Request, v *httpaccess.Visit) (httpaccess.View, error) {
 		if err := o.Guard.Admit(r.Context(), httpaccess.Reports, v); err != nil {
 			return httpaccess.View{}, err
@@ -56,8 +54,10 @@ var (
 
 // EtcdReports returns the handler for zebu's reports on the ports of the etcd API. Those check
 // certificates, hosts and origins themselves. servesKeys is false if clients get no keys there.
-func EtcdReports(report *status.Report, g *httpaccess.Guard, servesKeys bool) http.Handler {
-	h, mux := &reports{report: report}, http.NewServeMux()
+func EtcdReports(
+	node Node, report *status.Report, g *httpaccess.Guard, servesKeys bool,
+) http.Handler {
+	h, mux := &reports{node: node, report: report}, http.NewServeMux()
 	h.view = func(r *http.Request, v *httpaccess.Visit) (httpaccess.View, error) {
 		view := g.ViewAtEtcdPort(r.Context(), v)
 		if view.Keys == nil && !servesKeys {
@@ -135,13 +135,13 @@ func (h *reports) encode(r *http.Request, answer reportFunc) (text []byte, refus
 	return text, reply{}
 }
 
-func eventsOf(source optional.IncidentSource) reportFunc {
+func eventsOf(node Node) reportFunc {
 	return func(r *http.Request, view httpaccess.View) (any, error) {
 		q, err := journal.ParseQuery(r.URL.Query())
 		if err != nil {
 			return nil, err
 		}
-		answer := source.Incidents().Answer(source.ID(), q, view.Znodes, view.Keys)
+		answer := node.Incidents().Answer(node.ID(), q, view.Znodes, view.Keys)
 		answer.HideSessions(view.Sessions)
 		return answer, nil
 	}

@@ -8,8 +8,6 @@ import (
 	"strconv"
 
 	"go.uber.org/zap"
-
-	"zebu/internal/monitor/status"
 )
 
 // maxShedBody is the largest body of shed_connections, in bytes.
@@ -22,11 +20,7 @@ func shedConnections(c *commands, r *request) reply {
 	if problem != "" {
 		return reply{code: http.StatusBadRequest, err: problem}
 	}
-	source, ok := c.Report.Source.(status.ConnectionShedder)
-	if !ok {
-		return reply{code: http.StatusNotImplemented, err: "This server cannot shed connections"}
-	}
-	closed := source.ShedConnections(percentage)
+	closed := c.Node.ShedConnections(percentage)
 	r.visit.Event.Target = strconv.Itoa(percentage) + "%"
 	c.Log.Info("shed connections", zap.Int("connections", closed),
 		zap.Int("percentage", percentage), zap.String("by", r.RemoteAddr))

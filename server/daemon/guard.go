@@ -47,14 +47,14 @@ func (d *Daemon) ensurePassword() {
 func (d *Daemon) memberRoutes() http.Handler {
 	// With these flags, HTTP has its own addresses, at which clients get no keys.
 	servesKeys := d.member.flags.JSON || len(d.member.http) == 0
-	routes := admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), servesKeys)
+	routes := admin.EtcdReports(d.server, d.server.Report(), d.server.NewGuard(nil), servesKeys)
 	return checkHost(routes, d.member.flags, httpaccess.Names(d.cfg))
 }
 
 // rosterRoute returns what 'zebu server' serves under /zebu/ on its etcd port: only the ports of
 // the members, so that commands find them from that URL too.
 func (d *Daemon) rosterRoute() http.Handler {
-	routes := admin.EtcdReports(d.server.Report(), d.server.NewGuard(nil), true)
+	routes := admin.EtcdReports(d.server, d.server.Report(), d.server.NewGuard(nil), true)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/zebu"+memberinfo.Path {
 			http.NotFound(w, r)

@@ -66,6 +66,7 @@ func sampleContention() {
 func (d *Daemon) adminOptions(level *zap.AtomicLevel) admin.Options {
 	c := &d.cfg.Admin
 	return admin.Options{
+		Node:         d.server,
 		Report:       d.server.Report(),
 		Log:          d.log,
 		Level:        level,

@@ -41,9 +41,10 @@ func TestEventsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	j.Record(journal.Event{Kind: journal.Limit, Text: "znode"})
 	j.Record(journal.Event{Kind: journal.Limit, Text: "key", Etcd: true})
 
-	adminServer := httptest.NewServer(admin.Handler(admin.Options{Report: d.server.Report(), Guard: d.newGuard()}))
+	o := admin.Options{Node: d.server, Report: d.server.Report(), Guard: d.newGuard()}
+	adminServer := httptest.NewServer(admin.Handler(o))
 	defer adminServer.Close()
-	etcdPort := httptest.NewServer(admin.EtcdReports(d.server.Report(), d.newGuard(), true))
+	etcdPort := httptest.NewServer(admin.EtcdReports(d.server, o.Report, o.Guard, true))
 	defer etcdPort.Close()
 	expect := func(at *httptest.Server, authorization, etcdUser, want string) {
 		t.Helper()

@@ -9,13 +9,9 @@ import (
 	"zebu/internal/monitor/memberinfo"
 )
 
-// Roster returns the members and their ports. It has no members if the source does not know them.
+// Roster returns the members and their ports.
 func (r *Report) Roster() *memberinfo.Roster {
-	s, ok := r.Source.(memberinfo.Source)
-	if !ok {
-		return &memberinfo.Roster{}
-	}
-	members := s.Roster()
+	members := r.Source.Roster()
 	if self := members.Member(members.Self); self != nil && self.Client+self.SecureClient == "" {
 		members.Summary = r.summaryText()
 	}
@@ -38,7 +34,7 @@ func (r *Report) summaryText() string {
 // addr writes the roster as JSON. If clients need credentials to read the members, the whitelist
 // must allow conf, which shows them too.
 func (r *Report) addr(w *bufio.Writer) {
-	if s, ok := r.Source.(memberinfo.Source); ok && !r.Allows("conf") && !s.RosterIsPublic() {
+	if !r.Allows("conf") && !r.RosterIsPublic() {
 		line(w, memberinfo.Word, " is not executed because it is not in the whitelist.")
 		return
 	}

@@ -14,8 +14,6 @@ import (
 // withoutClientPort is a member of "zebu etcd".
 type withoutClientPort struct{ *statustest.Fake }
 
-func (withoutClientPort) RosterIsPublic() bool { return true }
-
 func (withoutClientPort) Roster() *memberinfo.Roster {
 	return &memberinfo.Roster{Self: 1, Members: []memberinfo.Member{{ID: 1}}}
 }

@@ -5,13 +5,13 @@
 package status
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net/netip"
 	"strings"
 	"time"
 
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/text/terminal"
 	"zebu/proto"
 )
@@ -20,6 +20,7 @@ import (
 // that read the tree or the watches may wait while the server applies transactions. Those that take
 // or restore a snapshot wait for the disk.
 type Source interface {
+	memberinfo.Source
 	Server() Server
 	Conns() []Conn
 	// Sessions returns all sessions with their expiry.
@@ -51,11 +52,6 @@ type Source interface {
 	TakeSnapshot() (Snapshot, error)
 	// RestoreSnapshot replaces the state with the snapshot in r and returns its zxid.
 	RestoreSnapshot(r io.Reader) (proto.Zxid, error)
-	// Allowed checks authentication data of a scheme. It reports whether the data is valid, and
-	// whether its identities have all permissions in perms on the root node.
-	Allowed(
-		scheme string, auth []byte, remote netip.Addr, perms int32,
-	) (authenticated, allowed bool)
 }
 
 // Mode is a server's role, as srvr reports it.
@@ -160,26 +156,5 @@ type Snapshot struct {
 	Time time.Time
 }
 
-// SubjectAuthorizer is a [Source] that knows the permissions of clients with certificates.
-type SubjectAuthorizer interface {
-	// SubjectAllowed reports whether the subject of a trusted certificate has perm on the root
-	// node.
-	SubjectAllowed(subject string, perm int32) bool
-}
-
-// LeaderMover is a [Source] that can transfer the leadership of its ensemble.
-type LeaderMover interface {
-	// TransferLeadership makes another voter the leader. With [proto.NoServer], this server
-	// chooses one. It returns the leader that this server knows afterwards, even with an error.
-	TransferLeadership(ctx context.Context, to proto.ServerID) (proto.ServerID, error)
-}
-
-// ErrNotLeader is the error of a [LeaderMover] that does not lead.
+// ErrNotLeader is the error of a leadership transfer on a server that does not lead.
 var ErrNotLeader = errors.New("this server is not the leader")
-
-// ConnectionShedder is a [Source] that can close the connections of its clients.
-type ConnectionShedder interface {
-	// ShedConnections closes each connection with a probability in percent, and returns how many it
-	// has closed. The sessions stay.
-	ShedConnections(percentage int) int
-}

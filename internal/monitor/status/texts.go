@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/text/terminal"
 	"zebu/proto"
 )
@@ -88,8 +87,8 @@ func (r *Report) position(w *bufio.Writer, alwaysReports bool) {
 	}
 	line(w, "Zxid: ", s.Zxid.String())
 	hasLeader := s.Serving && s.Mode != ReadOnly
-	if source, ok := r.Source.(memberinfo.Source); ok && (alwaysReports || !hasLeader) {
-		if remains := source.Roster().Remains; remains != nil {
+	if alwaysReports || !hasLeader {
+		if remains := r.Source.Roster().Remains; remains != nil {
 			line(w, remains.Line())
 		}
 	}

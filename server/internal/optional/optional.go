@@ -8,15 +8,11 @@ package optional
 import (
 	"context"
 
-	"zebu/internal/monitor/journal"
 	"zebu/internal/monitor/traffic"
-	"zebu/internal/security/audit"
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/proto/adminaction"
 	"zebu/server/admission"
 	"zebu/server/clientlimit"
-	"zebu/server/httpaccess"
 )
 
 // LimitedNode is a gateway.Node with limits for the rates of clients.
@@ -61,26 +57,4 @@ type SpaceNode interface {
 // MeteredNode is a gateway.Node that reports how many reads the gateway has served.
 type MeteredNode interface {
 	CountReads(ranges, txns int)
-}
-
-// GuardSource is a status.Source that knows its client ports and ACLs.
-type GuardSource interface {
-	NewGuard(etcdPorts []httpaccess.Port) *httpaccess.Guard
-}
-
-// IncidentSource is a status.Source that records events.
-type IncidentSource interface {
-	Incidents() *journal.Journal
-	ID() proto.ServerID
-}
-
-// OrderTaker is a status.Source that limits clients and ends sessions on an administrator's order.
-type OrderTaker interface {
-	// Order returns when this server obeys the order, and records an event. A refusal is an
-	// error.
-	Order(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
-	// Orders returns the limits that apply now, and the sessions that are about to end.
-	Orders() adminaction.List
-	// SessionOf returns the owner of an ephemeral node.
-	SessionOf(path string) (proto.SessionID, error)
 }

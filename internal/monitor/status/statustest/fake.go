@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/monitor/metrics"
 	"zebu/internal/monitor/status"
 	"zebu/proto"
@@ -239,22 +240,14 @@ func (f *Fake) RestoreSnapshot(r io.Reader) (proto.Zxid, error) {
 	return f.Now.Zxid, nil
 }
 
-// Allowed implements [status.Source]. "super:test" has all permissions, and other digests are valid
-// but have too few. With scheme ip, all addresses except loopback addresses have all permissions.
-func (f *Fake) Allowed(
-	scheme string, auth []byte, remote netip.Addr, _ int32,
-) (authenticated, allowed bool) {
-	switch scheme {
-	case "ip":
-		return true, !remote.IsLoopback()
-	case "digest":
-		return true, string(auth) == "super:test"
-	}
-	return false, false
-}
-
 // TakeSnapshot implements [status.Source].
 func (f *Fake) TakeSnapshot() (status.Snapshot, error) {
 	f.called("TakeSnapshot")
 	return status.Snapshot{Zxid: f.Now.Zxid, Size: int64(len(Snapshot))}, nil
 }
+
+// Roster implements [status.Source]. It has no members.
+func (f *Fake) Roster() *memberinfo.Roster { return &memberinfo.Roster{} }
+
+// RosterIsPublic implements [status.Source].
+func (f *Fake) RosterIsPublic() bool { return true }
