@@ -292,7 +292,7 @@ func TestLossOfKeysAndLogsDoesNotOpenAccess(t *testing.T) {
 			mvcc.NewRecord(&pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}),
 			mvcc.NewRecord(&pb.AuthEnableRequest{}),
 		} {
-			res, err := a.s.Propose(t.Context(), record)
+			res, err := propose(t.Context(), a.s, record)
 			require.NoError(t, err)
 			require.NoError(t, res.Err)
 		}

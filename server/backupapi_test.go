@@ -378,7 +378,7 @@ func TestMemberWithoutLeaderIsBackedUpOnlyAsASurvivor(t *testing.T) {
 		go func() { followed <- fetch(ctx, s.SendLog, follow) }()
 		a.hangLoop(t, false)
 		c.Send(zktest.Request(1, proto.OpCreate, zktest.Create("/logged", proto.Persistent)))
-		_, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("logged key")}))
+		_, err := propose(t.Context(), s, mvcc.NewRecord(&pb.PutRequest{Key: []byte("logged key")}))
 		require.Error(t, err)
 		wait.Until(t, "the election", func() bool {
 			return s.loop.role.Load().state == proto.Looking

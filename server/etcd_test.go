@@ -40,7 +40,8 @@ func (s *Server) mustPut(t *testing.T, key, value string) int64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
 	defer cancel()
-	res, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key), Value: []byte(value)}))
+	request := &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
+	res, err := propose(ctx, s, mvcc.NewRecord(request))
 	err = errors.Join(err, res.Err)
 	require.NoError(t, err)
 	return res.Revision
@@ -74,7 +75,7 @@ func TestEtcdRestart(t *testing.T) {
 			s.mustPut(t, fmt.Sprintf("k%d", i), fmt.Sprint(round))
 			c.Must(int32(i+1), proto.OpCreate, zktest.Create(fmt.Sprintf("/%d-%d", round, i), 0))
 		}
-		res, err := s.Propose(t.Context(), mvcc.NewRecord(&pb.LeaseGrantRequest{TTL: 1000}))
+		res, err := propose(t.Context(), s, mvcc.NewRecord(&pb.LeaseGrantRequest{TTL: 1000}))
 		require.NoError(t, err)
 		require.NoError(t, res.Err)
 		want = s.etcdDump(t)
@@ -290,12 +291,12 @@ func TestEtcdConcurrentRenew(t *testing.T) {
 	const n = 50
 	check := &pb.LeaseCheckpointRequest{}
 	for i := range int64(n) {
-		res, err := s.Propose(ctx, mvcc.NewRecord(&pb.LeaseGrantRequest{ID: i + 1, TTL: 1000}))
+		res, err := propose(ctx, s, mvcc.NewRecord(&pb.LeaseGrantRequest{ID: i + 1, TTL: 1000}))
 		err = errors.Join(err, res.Err)
 		require.NoError(t, err)
 		check.Checkpoints = append(check.Checkpoints, &pb.LeaseCheckpoint{ID: i + 1, Remaining_TTL: 500})
 	}
-	_, err := s.Propose(ctx, mvcc.NewRecord(check))
+	_, err := propose(ctx, s, mvcc.NewRecord(check))
 	require.NoError(t, err)
 	var renewals sync.WaitGroup
 	for i := range mvcc.LeaseID(n) {
@@ -352,14 +353,14 @@ func TestEtcdLeaseCounts(t *testing.T) {
 	s, _ := startServer(t, etcdConfig(t))
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	propose := func(r mvcc.Message) error {
-		res, err := s.Propose(ctx, mvcc.NewRecord(r))
+	apply := func(r mvcc.Message) error {
+		res, err := propose(ctx, s, mvcc.NewRecord(r))
 		return errors.Join(err, res.Err)
 	}
 	for id := range int64(3) {
-		require.NoError(t, propose(&pb.LeaseGrantRequest{ID: id + 1, TTL: 1000}))
+		require.NoError(t, apply(&pb.LeaseGrantRequest{ID: id + 1, TTL: 1000}))
 	}
-	assert.Error(t, propose(&pb.LeaseGrantRequest{ID: 1, TTL: 1000}), "a lease is granted twice")
+	assert.Error(t, apply(&pb.LeaseGrantRequest{ID: 1, TTL: 1000}), "a lease is granted twice")
 	for range 5 {
 		_, err := s.Renew(ctx, 1)
 		require.NoError(t, err)
@@ -367,7 +368,7 @@ func TestEtcdLeaseCounts(t *testing.T) {
 	ttl, err := s.Renew(ctx, 7)
 	assert.Zero(t, ttl, "a lease that is not there")
 	assert.NoError(t, err, "a lease that is not there")
-	require.NoError(t, propose(&pb.LeaseRevokeRequest{ID: 2}))
+	require.NoError(t, apply(&pb.LeaseRevokeRequest{ID: 2}))
 	st := s.Status()
 	assert.Equal(t, 2, st.Leases)
 	assert.EqualValues(t, 3, st.LeasesGranted)

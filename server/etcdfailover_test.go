@@ -35,7 +35,7 @@ func splitKeyMembers(all ...*keyMember) (leader *keyMember, followers []*keyMemb
 func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		leader, followers := splitKeyMembers(startKeyMembers(t, false))
-		_, err := leader.s.Propose(t.Context(),
+		_, err := propose(t.Context(), leader.s,
 			mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: 60}))
 		require.NoError(t, err)
 		var puts atomic.Int64
@@ -47,7 +47,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 			s := followers[i%2].s
 			clients.Go(func() {
 				for running.Err() == nil {
-					res, err := s.Propose(t.Context(),
+					res, err := propose(t.Context(), s,
 						mvcc.NewRecord(&pb.PutRequest{Key: []byte("n")}))
 					if err != nil || res.Response == nil {
 						t.Errorf("put: %+v, %v; want a response", res, err)
@@ -90,7 +90,7 @@ func TestEtcdCallsOfLonelyMember(t *testing.T) {
 		stopKeyMembers(leader, followers[1])
 		s := followers[0].s
 		wait.Until(t, "the end of service", func() bool { return !s.loop.role.Load().serving })
-		if _, err := s.Propose(t.Context(),
+		if _, err := propose(t.Context(), s,
 			mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})); err != keyspace.ErrTryElsewhere {
 			t.Errorf("put: %v, want ErrTryElsewhere", err)
 		}

@@ -30,7 +30,7 @@ func TestEtcdSize(t *testing.T) {
 	assert.GreaterOrEqual(t, full.InUse, int64(40_000_000))
 	assert.GreaterOrEqual(t, full.Size, full.InUse)
 	compaction := &pb.CompactionRequest{Revision: 401}
-	res, err := s.Propose(t.Context(), mvcc.NewRecord(compaction))
+	res, err := propose(t.Context(), s, mvcc.NewRecord(compaction))
 	require.NoError(t, err)
 	require.NoError(t, res.Err)
 	require.NoError(t, s.Defragment(t.Context()))

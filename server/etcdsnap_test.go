@@ -81,7 +81,7 @@ func (m *keyMember) put(key string) {
 	wait.Until(m.t, "a put", func() bool {
 		ctx, cancel := context.WithTimeout(m.t.Context(), zktest.Timeout)
 		defer cancel()
-		res, err := m.s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key)}))
+		res, err := propose(ctx, m.s, mvcc.NewRecord(&pb.PutRequest{Key: []byte(key)}))
 		return err == nil && res.Err == nil
 	})
 }

@@ -255,7 +255,7 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	t.Parallel()
 	leader, a, _ := startHangingEnsemble(t, shortTicks, "syncLimit=4")
 	grant := mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 7, TTL: 60})
-	_, err := leader.Propose(t.Context(), grant)
+	_, err := propose(t.Context(), leader, grant)
 	require.NoError(t, err)
 	epoch, _ := a.Term()
 	// The loop waits for its lock, so that the iteration begins afterwards.
@@ -353,7 +353,7 @@ func TestHungServerHoldsNoEtcdCall(t *testing.T) {
 	defer lagging.Close()
 	lagging.Create(&pb.WatchCreateRequest{Key: put.Key})
 	for range 5 { // more than a stream accepts
-		must.Get(s.Propose(t.Context(), mvcc.NewRecord(put)))(t)
+		must.Get(propose(t.Context(), s, mvcc.NewRecord(put)))(t)
 	}
 	resume := s.hangLoop(t, true)
 	defer resume()
@@ -361,7 +361,7 @@ func TestHungServerHoldsNoEtcdCall(t *testing.T) {
 	calls.Go(func() { assert.False(t, s.Read(func(*mvcc.Store) {}), "a read") })
 	calls.Go(func() {
 		keep := &pb.PutRequest{Key: put.Key, IgnoreValue: true}
-		_, err := s.Propose(t.Context(), mvcc.NewRecord(keep))
+		_, err := propose(t.Context(), s, mvcc.NewRecord(keep))
 		assert.ErrorIs(t, err, errStalled, "a put with ignore_value")
 	})
 	calls.Go(func() { assert.NoError(t, errorOnly(lagging.Next(t.Context())), "a lagging watch") })
@@ -370,7 +370,7 @@ func TestHungServerHoldsNoEtcdCall(t *testing.T) {
 
 	resume()
 	awaitHealthy(t, s)
-	revision := must.Get(s.Propose(t.Context(), mvcc.NewRecord(put)))(t).Revision
+	revision := must.Get(propose(t.Context(), s, mvcc.NewRecord(put)))(t).Revision
 	for seen := int64(0); seen < revision; {
 		for _, r := range must.Get(lagging.Next(t.Context()))(t) {
 			seen = r.Events[len(r.Events)-1].Kv.ModRevision

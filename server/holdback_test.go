@@ -202,7 +202,7 @@ func TestWhichCallsAMixedEnsembleRefuses(t *testing.T) {
 				&pb.LeaseRevokeRequest{ID: 1}, &pb.AlarmRequest{},
 				&pb.AuthRoleAddRequest{Name: "r"},
 			} {
-				if _, err := s.Propose(t.Context(),
+				if _, err := propose(t.Context(), s,
 					mvcc.NewRecord(r)); err != mvcc.ErrMixedEnsemble {
 					t.Errorf("%T at member %d: got %v, want %v", r, s.id(), err,
 						mvcc.ErrMixedEnsemble)

@@ -90,7 +90,7 @@ func TestWatchGetsPreviousValuesOfHugeDeletion(t *testing.T) {
 	require.NoError(t, err)
 
 	deletion := mvcc.NewRecord(&pb.DeleteRangeRequest{Key: from, RangeEnd: to})
-	_, err = s.Propose(ctx, deletion)
+	_, err = propose(ctx, s, deletion)
 	require.NoError(t, err)
 	out, err := w.Next(ctx)
 	require.NoError(t, err)

@@ -65,7 +65,7 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 	put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := s.Propose(ctx, put)
+	_, err := propose(ctx, s, put)
 	require.ErrorIs(t, err, context.Canceled)
 	hasRoom := func() bool {
 		w, ok := s.loop.turns.TryWrite(new(admission.Client), 1<<20)

@@ -139,7 +139,7 @@ func newName() string { return fmt.Sprintf("/%d.", lastName.Add(1)) }
 
 func (s *busyServer) propose(t *testing.T, request mvcc.Message) mvcc.Result {
 	t.Helper()
-	res, err := s.Propose(t.Context(), mvcc.NewRecord(request))
+	res, err := propose(t.Context(), s, mvcc.NewRecord(request))
 	require.NoError(t, errors.Join(err, res.Err))
 	return res
 }

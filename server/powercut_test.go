@@ -248,7 +248,7 @@ func (s *Server) writeUntilPowerLoss(t *testing.T, r *zktest.Client, n int) int 
 		wait.Until(t, "a put, or the end of the server", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), zktest.Timeout)
 			defer cancel()
-			res, err := s.Propose(ctx, put)
+			res, err := propose(ctx, s, put)
 			isAcked = errors.Join(err, res.Err) == nil
 			return isAcked || s.env.Stopping()
 		})

@@ -265,7 +265,7 @@ func TestEtcdWritesWaitForFewBatches(t *testing.T) {
 		before := s.Status().Revision
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // a write that need not wait would still go to the loop
-		_, err := s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
+		_, err := propose(ctx, s, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
 		release()
 		if got := s.mustPut(t, "k", "v"); err != context.Canceled || got != before+1 {
 			t.Errorf("got %v and then the revision %d, want only the later put at %d",

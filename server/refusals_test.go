@@ -112,7 +112,7 @@ func TestServerStopsAtATransactionThatItCannotApply(t *testing.T) {
 			record := must.Get(put.Encode())(t)
 			corrupt := &replica.Call{Kind: replica.Propose, Record: record[:len(record)-1]}
 			s.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: corrupt}})
-			require.Error(t, errorOnly(s.Propose(t.Context(), put)))
+			require.Error(t, errorOnly(propose(t.Context(), s, put)))
 			wait.Until(t, "the shutdown", s.env.Stopping)
 			assert.ErrorContains(t, failed(), "apply")
 		})

@@ -16,6 +16,7 @@ import (
 	"zebu/mvcc"
 	"zebu/replica"
 	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
 	"zebu/server/internal/inbox"
 	"zebu/server/internal/keyspace"
 	"zebu/test/harness/memnet"
@@ -30,6 +31,8 @@ func (n gatewayNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches
 func (n gatewayNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
 func (n gatewayNode) Metrics(io.Writer) error      { return nil }
 
+var propose = gatewaytest.Propose
+
 func errorOnly[T any](_ T, err error) error { return err }
 
 // loopCall is a method of the etcd API that goes to the loop.
@@ -42,7 +45,7 @@ type loopCall struct {
 
 var loopCalls = []loopCall{
 	{"Propose", replica.Propose, true, func(ctx context.Context, s *Server) error {
-		return errorOnly(s.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})))
+		return errorOnly(propose(ctx, s, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})))
 	}},
 	{"Reconfigure", replica.Reconfigure, true, func(ctx context.Context, s *Server) error {
 		return errorOnly(s.Reconfigure(ctx, "", "9"))
@@ -309,7 +312,7 @@ func TestWhichWritesNeedDiskSpace(t *testing.T) {
 			&pb.AuthRoleAddRequest{Name: "r"}:  false,
 		} {
 			ended := make(chan error, 1)
-			go func() { ended <- errorOnly(p.Propose(t.Context(), mvcc.NewRecord(r))) }()
+			go func() { ended <- errorOnly(propose(t.Context(), p, mvcc.NewRecord(r))) }()
 			sent, err := p.next(ended)
 			if sent != nil {
 				sent.answer(nil)

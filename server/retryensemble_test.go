@@ -31,7 +31,13 @@ import (
 // goClientOf starts a gateway for a server, and returns etcd's client for it.
 func goClientOf(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
-	g, err := gateway.New(gateway.Options{Node: gatewayNode{s}, Log: zap.NewNop()})
+	g, err := gateway.New(gateway.Options{
+		Node:    gatewayNode{s},
+		Log:     zap.NewNop(),
+		Limits:  s.Limits(),
+		Turns:   s.Turns(),
+		Traffic: s.Traffic(),
+	})
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Stop(t.Context()) })
 	l, err := sock.Listen(t.Context(), new(net.ListenConfig), "127.0.0.1:0")

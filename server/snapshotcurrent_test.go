@@ -72,7 +72,7 @@ func TestSnapshotHasAllAcknowledgedWrites(t *testing.T) {
 				resume := other.disk.Close(t) // only the writer can commit early
 				if kind.name == "etcd" {
 					put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})
-					must.Get(writer.Propose(t.Context(), put))(t)
+					must.Get(propose(t.Context(), writer, put))(t)
 				} else {
 					c.Must(int32(i+1), proto.OpCreate, zktest.Create("/n", proto.PersistentSequential))
 				}

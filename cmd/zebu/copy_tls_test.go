@@ -25,7 +25,8 @@ func gateways(t *testing.T) func(args string) string {
 	names := []string{}
 	serve := func(name string, o gateway.Options) {
 		_, n, addr := gatewaytest.Serve(t, gatewaytest.Options{}, o)
-		_, err := n.Propose(t.Context(), mvcc.NewRecord(&pb.PutRequest{Key: []byte("/" + name), Value: []byte("v")}))
+		put := &pb.PutRequest{Key: []byte("/" + name), Value: []byte("v")}
+		_, err := gatewaytest.Propose(t.Context(), n, mvcc.NewRecord(put))
 		require.NoError(t, err)
 		names = append(names, "$"+name, addr)
 	}

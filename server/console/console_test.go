@@ -53,13 +53,13 @@ type etcdNode struct {
 	afterNextWrite   atomic.Pointer[func()]
 }
 
-func (n *etcdNode) StartPropose(
+func (n *etcdNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	if f := n.afterNextWrite.Swap(nil); f != nil {
 		defer (*f)()
 	}
-	return n.Server.StartPropose(ctx, r)
+	return n.Server.Propose(ctx, r)
 }
 
 func (n *etcdNode) OpenWatches() gateway.Watches { return etcdWatches{n.Server.OpenWatches(), n} }
@@ -97,6 +97,9 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 		Authenticator:  keeper.Authenticator(f.node),
 		RequestTimeout: time.Minute,
 		Audit:          f.Server.AuditLog(),
+		Limits:         f.Server.Limits(),
+		Turns:          f.Server.Turns(),
+		Traffic:        f.Server.Traffic(),
 	})
 	require.NoError(t, err)
 	f.Etcd, f.Guard = api.LocalConn(), f.Server.NewGuard(nil)

@@ -24,7 +24,6 @@ import (
 	"zebu/server/configcheck"
 	"zebu/server/gateway"
 	"zebu/server/httpaccess"
-	"zebu/server/internal/optional"
 	"zebu/storage/etcdfile"
 )
 
@@ -35,32 +34,15 @@ const etcdStopTimeout = 2 * time.Second
 type etcdNode struct {
 	*server.Server
 	metrics func(io.Writer) error
-	names   []string
 }
 
 var _ gateway.Node = (*etcdNode)(nil)
-
-// The gateway finds these abilities by type assertion.
-var (
-	_ gateway.ProgressReporter = (*etcdNode)(nil)
-	_ optional.DeferringNode   = (*etcdNode)(nil)
-	_ optional.LimitedNode     = (*etcdNode)(nil)
-	_ optional.MeteredNode     = (*etcdNode)(nil)
-	_ optional.NamedNode       = (*etcdNode)(nil)
-	_ optional.SpaceNode       = (*etcdNode)(nil)
-	_ optional.TrafficNode     = (*etcdNode)(nil)
-	_ optional.TurnsNode       = (*etcdNode)(nil)
-	_ optional.UsersNode       = (*etcdNode)(nil)
-)
 
 // OpenWatches implements [gateway.Node].
 func (n *etcdNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }
 
 // Read implements [gateway.Node].
 func (n *etcdNode) Read(f func(*mvcc.Store)) { n.Server.Read(f) }
-
-// HostNames implements [optional.NamedNode].
-func (n *etcdNode) HostNames() []string { return n.names }
 
 // Metrics implements [gateway.Node].
 func (n *etcdNode) Metrics(w io.Writer) error {
@@ -111,8 +93,7 @@ func (d *Daemon) openEtcd(keeper *etcdauth.Keeper) (*etcdAPI, error) {
 	if d.member != nil {
 		flags = d.member.flags
 	}
-	names := etcdHostNames(httpaccess.Names(d.cfg), flags)
-	node := &etcdNode{s, admin.MetricsWriter(d.metricsOptions("")), names}
+	node := &etcdNode{s, admin.MetricsWriter(d.metricsOptions(""))}
 	clients, err := d.listenEtcd()
 	if err != nil {
 		return nil, fmt.Errorf("etcd API: %w", err)
@@ -127,6 +108,10 @@ func (d *Daemon) openEtcd(keeper *etcdauth.Keeper) (*etcdAPI, error) {
 		MaxTxnOps:       c.MaxTxnOps,
 		TLSPolicy:       c.TLSPolicy,
 		CORS:            c.CORS,
+		HostNames:       etcdHostNames(httpaccess.Names(d.cfg), flags),
+		Limits:          s.Limits(),
+		Turns:           s.Turns(),
+		Traffic:         s.Traffic(),
 		MaxUnread:       memory.Current().ForResponses(),
 		Audit:           s.AuditLog(),
 		Incidents: gateway.Incidents{

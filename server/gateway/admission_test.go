@@ -16,9 +16,10 @@ import (
 
 func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{turns: admission.New(1), unread: budget.New(DefaultMaxUnread, nil)}
-		s.turns.Served(new(admission.Client))
-		other := s.turns.NewReading(new(admission.Client))
+		s := &Server{unread: budget.New(DefaultMaxUnread, nil)}
+		s.Turns = admission.New(1)
+		s.Turns.Served(new(admission.Client))
+		other := s.Turns.NewReading(new(admission.Client))
 		require.NoError(t, other.Continue(t.Context()))
 		defer other.Pause()
 		s.MaxUnread = DefaultMaxUnread

@@ -28,7 +28,9 @@ type deferringNode struct {
 	store *mvcc.Store
 }
 
-func (n *deferringNode) StartPropose(_ context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error) {
+func (n *deferringNode) Propose(
+	_ context.Context, r mvcc.Record,
+) (mvcc.Result, *mvcc.Values, error) {
 	record, err := r.Encode()
 	if err != nil {
 		return mvcc.Result{}, nil, err
@@ -104,7 +106,7 @@ type pausingNode struct {
 	paused atomic.Int32
 }
 
-func (n *pausingNode) StartPropose(
+func (n *pausingNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	if _, ok := r.Request.(*pb.TxnRequest); ok {
@@ -112,7 +114,7 @@ func (n *pausingNode) StartPropose(
 		<-n.resume
 		n.paused.Add(-1)
 	}
-	return n.Node.StartPropose(ctx, r)
+	return n.Node.Propose(ctx, r)
 }
 
 func TestRequestsWaitForMemoryBeforeTheySelectKeys(t *testing.T) {

@@ -29,7 +29,7 @@ type diskNode struct {
 func (n *diskNode) View() mvcc.View          { return &diskView{n.memory.View(), n, &n.unlimited} }
 func (n *diskNode) Read(f func(*mvcc.Store)) { f(n.store) }
 
-func (n *diskNode) StartPropose(
+func (n *diskNode) Propose(
 	_ context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	body, err := r.Encode()

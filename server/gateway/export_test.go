@@ -8,8 +8,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
-
-	"zebu/server/admission"
 )
 
 // Methods returns the full names of all gRPC methods.
@@ -32,20 +30,12 @@ func (s *Server) CheckBudgets() error {
 	if n := s.LargeEncodings(); n > 0 {
 		return fmt.Errorf("%d large encodings of events are kept", n)
 	}
-	for what, n := range s.turns.InUse() {
+	for what, n := range s.Turns.InUse() {
 		if n != 0 {
 			return fmt.Errorf("the admission scheduler still counts %s: %d", what, n)
 		}
 	}
 	return s.unread.CheckBudgets()
-}
-
-// UseAdmission gives the server an admission scheduler, as a real node does, unless it has one. It
-// must precede the first call of a client.
-func (s *Server) UseAdmission() {
-	if s.turns == nil {
-		s.turns = admission.New(2)
-	}
 }
 
 // RefuseWaiting refuses the requests that wait for the budget of responses.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 )
 
 // frame is a WatchResponse whose events may be encoded already. The events are the last field, so
@@ -55,7 +55,7 @@ type encoding struct {
 }
 
 func isLargeValue(kv *mvccpb.KeyValue) bool {
-	return kv != nil && len(kv.Value) >= optional.LargeWatchValue
+	return kv != nil && len(kv.Value) >= watchbudget.LargeValue
 }
 
 func (e *encoding) encode() {
@@ -72,7 +72,7 @@ func (e *encoding) encode() {
 	for _, event := range e.events {
 		size := event.Size()
 		e.addVarint(eventsTag, size)
-		if size < optional.LargeWatchValue {
+		if size < watchbudget.LargeValue {
 			e.addFields(event, size)
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 	"zebu/test/harness/must"
 )
 
@@ -26,7 +26,7 @@ func TestFrame(t *testing.T) {
 	kv := func(size int) *mvccpb.KeyValue {
 		return &mvccpb.KeyValue{Key: []byte("k"), CreateRevision: 1, ModRevision: 2, Version: 3, Value: make([]byte, size), Lease: -4}
 	}
-	const large = optional.LargeWatchValue
+	const large = watchbudget.LargeValue
 	for _, list := range [][]*mvccpb.Event{
 		events(1, 0), events(3, 100), events(2, 100000),
 		{{Type: mvccpb.DELETE, Kv: &mvccpb.KeyValue{Key: []byte("k")}, PrevKv: kv(large)}},
@@ -42,7 +42,7 @@ func TestFrame(t *testing.T) {
 
 // The node counts a large value once, however many messages have it.
 func TestFrameCopiesNoLargeValues(t *testing.T) {
-	list := events(2, optional.LargeWatchValue)
+	list := events(2, watchbudget.LargeValue)
 	list[1].PrevKv = list[0].Kv
 	pieces := must.Get(codec{}.Marshal(&frame{&pb.WatchResponse{}, &encoding{events: list}}))(t)
 	require.Len(t, pieces, 8)

@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"zebu/server/admission"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/must"
@@ -34,9 +36,9 @@ type server struct {
 func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	t.Helper()
 	s := &server{}
+	o.Turns = admission.New(2)
 	s.checkBudgetsAtEnd(t)
 	s.Server, s.node, s.addr = gatewaytest.Serve(t, nodes, o)
-	s.UseAdmission()
 	return s
 }
 
@@ -52,10 +54,9 @@ func (s *server) checkBudgetsAtEnd(t testing.TB) {
 // startInside is start without a socket, for the clock of package synctest.
 func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	t.Helper()
-	o.Node, o.Log = node, zap.NewNop()
+	o.Node, o.Log, o.Turns = node, zap.NewNop(), cmp.Or(o.Turns, admission.New(2))
 	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
-	s.UseAdmission()
 	s.checkBudgetsAtEnd(t)
 	var l net.Listener
 	l, s.inside = gateway.ListenInside()
@@ -63,6 +64,8 @@ func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	t.Cleanup(func() { s.Stop(t.Context()) })
 	return s
 }
+
+var propose = gatewaytest.Propose
 
 // newNode returns a node that runs until the test ends.
 func newNode(t testing.TB, o gatewaytest.Options) *gatewaytest.Node {

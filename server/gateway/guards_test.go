@@ -221,7 +221,7 @@ var guards = map[string]func(*guardRig){
 		time.Sleep(time.Second)
 		for range 100 {
 			put := &pb.PutRequest{Key: create.Key, Value: make([]byte, 1000)}
-			must.Get(g.node.Propose(g.t.Context(), mvcc.NewRecord(put)))(g.t)
+			must.Get(propose(g.t.Context(), g.node, mvcc.NewRecord(put)))(g.t)
 		}
 		time.Sleep(5 * time.Second)
 		time.AfterFunc(time.Minute, g.OccupyMemory(guardLimit))
@@ -303,6 +303,7 @@ func testGuard(t *testing.T, trigger func(*guardRig)) {
 	g := &guardRig{t: t, turns: node.turns}
 	g.server = startInside(t, node, gateway.Options{
 		MaxUnread: guardLimit,
+		Turns:     node.turns,
 		SnapshotFile: func(_ mvcc.View, send func(io.Reader, int64) error) error {
 			return send(strings.NewReader(strings.Repeat("s", 400_000)), 400_000)
 		},

@@ -50,7 +50,7 @@ func TestEveryResponseNamesItsServer(t *testing.T) {
 type writingNode struct{ *gatewaytest.Node }
 
 func (n writingNode) Renew(ctx context.Context, _ mvcc.LeaseID) (int64, error) {
-	_, err := n.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
+	_, err := propose(ctx, n, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")}))
 	return 10, err
 }
 

@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
 )
 
 // check is one condition for a healthy server.
@@ -70,12 +69,11 @@ func (s *Server) tryRead(ctx context.Context, serializable bool) error {
 // not stored: a full disk may have no room for it, and it must end without an operator.
 func (s *Server) alarms(kind pb.AlarmType) (list []*pb.AlarmMember) {
 	s.Node.Read(func(state *mvcc.Store) { list = state.Alarms(kind) })
-	node, ok := s.Node.(optional.SpaceNode)
 	isAsked := kind == pb.AlarmType_NONE || kind == pb.AlarmType_NOSPACE
 	isOwn := func(a *pb.AlarmMember) bool {
 		return a.MemberID == s.member && a.Alarm == pb.AlarmType_NOSPACE
 	}
-	if ok && isAsked && node.RefusesPuts() && !slices.ContainsFunc(list, isOwn) {
+	if isAsked && s.Node.RefusesPuts() && !slices.ContainsFunc(list, isOwn) {
 		list = append(list, &pb.AlarmMember{MemberID: s.member, Alarm: pb.AlarmType_NOSPACE})
 	}
 	return list

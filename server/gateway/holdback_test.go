@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -115,7 +116,8 @@ func useUpRate(g *rig, on bool) {
 		root := clientlimit.Who{IDs: []proto.ID{{Scheme: "etcd", ID: "root"}}}
 		l.Client(root).Admit(1000, 0, clientlimit.NeverRefuse)
 	}
-	g.node.limits.Store(l)
+	synctest.Wait() // no call reads the limits now
+	g.gateway.Limits = l
 }
 
 // state describes all that a call can change.

@@ -108,7 +108,7 @@ func (s *kvServer) selectRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.R
 	if err != nil {
 		return nil, err
 	}
-	s.countReads(1, 0)
+	s.Node.CountReads(1, 0)
 	err = read.SelectRest(func(step func(*mvcc.Store) error) error {
 		return s.selectMore(ctx, r, step)
 	})
@@ -209,7 +209,7 @@ func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnRespon
 	if err != nil {
 		return nil, s.failed(err)
 	}
-	s.countReads(len(resp.Responses), 1)
+	s.Node.CountReads(len(resp.Responses), 1)
 	s.fill(resp.Header)
 	return resp, nil
 }

@@ -96,7 +96,7 @@ func (s *Server) watchLeader(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if s.stalled() {
+		if s.Node.Stalled() {
 			s.endStalledStreams(stalledFor)
 			stalledFor += s.ElectionTimeout
 		} else {

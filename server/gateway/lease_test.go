@@ -31,8 +31,8 @@ func (n followerNode) Remaining(context.Context, mvcc.LeaseID) (int64, error) {
 // A lock holder takes the TTL -1 for the loss of its lock, and any other for its possession.
 func TestTimeToLive(t *testing.T) {
 	node, ctx := newNode(t, gatewaytest.Options{}), testContext(t)
-	must.Get(node.Propose(ctx, mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: longTTL})))(t)
-	must.Get(node.Propose(ctx, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Lease: 1})))(t)
+	must.Get(propose(ctx, node, mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: longTTL})))(t)
+	must.Get(propose(ctx, node, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k"), Lease: 1})))(t)
 	type request = pb.LeaseTimeToLiveRequest
 	for name, c := range map[string]struct {
 		request      request

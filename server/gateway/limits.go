@@ -14,7 +14,6 @@ import (
 	"zebu/internal/sys/sleep"
 	"zebu/proto"
 	"zebu/server/clientlimit"
-	"zebu/server/internal/optional"
 )
 
 // unlimitedMethods begin the names of the calls that are never delayed or refused: those that give
@@ -26,8 +25,8 @@ var unlimitedMethods = []string{
 
 // limiter returns nil if no rate is limited.
 func (s *Server) limiter() *clientlimit.Limiter {
-	if node, ok := s.Node.(optional.LimitedNode); ok && node.Limits().HasRates() {
-		return node.Limits()
+	if s.Limits != nil && s.Limits.HasRates() {
+		return s.Limits
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (s *maintenanceServer) Alarm(
 			return nil, err
 		}
 		resp := &pb.AlarmResponse{Header: s.header(), Alarms: s.alarms(r.Alarm)}
-		if s.stalled() { // the alarms may be missing
+		if s.Node.Stalled() { // the alarms may be missing
 			return nil, errStalled
 		}
 		return resp, nil
@@ -91,7 +91,7 @@ func (s *maintenanceServer) Status(
 	for _, a := range s.alarms(pb.AlarmType_NONE) {
 		resp.Errors = append(resp.Errors, a.String())
 	}
-	if s.stalled() { // the alarms may be missing
+	if s.Node.Stalled() { // the alarms may be missing
 		return nil, errStalled
 	}
 	return resp, nil

@@ -12,7 +12,6 @@ import (
 
 	"zebu/internal/monitor/status"
 	"zebu/server/etcdmetrics"
-	"zebu/server/internal/optional"
 )
 
 // callMetrics has the times and sizes of calls. A histogram appears with its first value.
@@ -48,12 +47,6 @@ func newCallMetrics() *callMetrics {
 			"Bytes received from clients."),
 		sent: r.Counter("etcd_network_client_grpc_sent_bytes_total",
 			"Bytes sent to clients."),
-	}
-}
-
-func (s *Server) countReads(ranges, txns int) {
-	if node, ok := s.Node.(optional.MeteredNode); ok {
-		node.CountReads(ranges, txns)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"zebu/internal/monitor/status"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/server/internal/watchbudget"
 )
 
 // Node is the server for which a gateway serves the etcd API. Its methods may be called from any
@@ -21,6 +22,8 @@ import (
 type Node interface {
 	// Propose sends a change through the leader to the log. It returns the result of applying the
 	// change on this server. If the change was refused there, the Result contains the reason.
+	// If the response lacks values, the caller must fill them in and close them. So it can limit
+	// the memory of responses. With [Options.Turns], Propose finds the client in the context.
 	//
 	// An error means that the outcome is unknown or that nothing was proposed. It is ErrGRPCTimeout
 	// or ErrGRPCNoLeader if there is no leader, and [mvcc.ErrUnknown] if the result was lost with
@@ -28,7 +31,7 @@ type Node interface {
 	// ZooKeeper server is a member of the ensemble.
 	//
 	// For a LeaseGrant, Propose fills in a missing lease id and enforces the minimum TTL.
-	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error)
+	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error)
 	// ReadPoint waits until this server has applied everything that any server had committed when
 	// ReadPoint was called.
 	ReadPoint(ctx context.Context) error
@@ -37,9 +40,22 @@ type Node interface {
 	// outside.
 	//
 	// Read does not call f if the server has no state. This happens while it stops, or if it has
-	// lost its state and has not received a new one from the leader yet. A [ProgressReporter]
-	// also returns without calling f if it is stalled and would have to wait.
+	// lost its state and has not received a new one from the leader yet. It also happens if
+	// the server is stalled and would have to wait.
 	Read(f func(*mvcc.Store))
+	// ReadUsers is like Read, but also works while the keys differ from those of other members. f
+	// must look only at users and roles.
+	ReadUsers(f func(*mvcc.Store)) bool
+	// Stalled reports whether the node has made no progress for some time. It is called for every
+	// read, so it must be fast on a healthy node. It never hangs.
+	Stalled() bool
+	// Responsive reports whether the node is not stalled, and Read can be called without hanging.
+	// It may wait until that is known, but never hangs.
+	Responsive() bool
+	// RefusesPuts reports whether puts fail because a disk is nearly full.
+	RefusesPuts() bool
+	// CountReads adds the reads that the gateway has served to the metrics.
+	CountReads(ranges, txns int)
 	// OpenWatches opens a stream of watches.
 	OpenWatches() Watches
 	// Renew renews a lease through the leader. It returns the TTL in seconds, or 0 if the lease
@@ -81,6 +97,12 @@ type Watches interface {
 	// the next call. The error is that of the context, or the reason why the server ended the
 	// stream: it stops, or its state was replaced.
 	Next(ctx context.Context) ([]mvcc.WatchResponse, error)
+	// UseJSON says that the responses are converted to JSON. Only the caller of Next may call it.
+	UseJSON(watchbudget.JSON)
+	// Holdings returns about how many bytes the end of this stream would free, how many all streams
+	// hold or wait for beyond their limit, and whether this one lacks memory. It may be called at
+	// any time, and never hangs.
+	Holdings() (own, excess int64, lacks bool)
 	// Close ends the stream.
 	Close()
 }

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"zebu/internal/security/origin"
-	"zebu/server/internal/optional"
 )
 
 // checkOrigin refuses requests from web pages whose origin [Options.CORS] does not allow.
@@ -22,16 +21,12 @@ import (
 // and WebSocket handshakes have an Origin header too. Other programs send none, or the server's own
 // origin, as Python's websocket-client does. No page has that origin, because the port serves none.
 func (s *Server) checkOrigin(next http.Handler) http.Handler {
-	var names []string
-	if node, ok := s.Node.(optional.NamedNode); ok {
-		names = node.HostNames()
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		// A browser must not reuse a cached response for a page of another origin.
 		h.Add("Vary", "Origin")
 		from := r.Header.Get("Origin")
-		own := names
+		own := s.HostNames
 		if r.TLS != nil {
 			own = []string{"*"} // a browser has checked the name against the certificate
 		}

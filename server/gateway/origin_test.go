@@ -130,14 +130,11 @@ func TestOriginsGRPC(t *testing.T) {
 	}
 }
 
-type namedNode struct{ *gatewaytest.Node }
-
-func (namedNode) HostNames() []string { return []string{"etcd.example"} }
-
 // Python's websocket-client sends the address that it connects to as its origin. So does a page
 // whose own name has been pointed at the server.
 func TestOwnOrigin(t *testing.T) {
-	s := startInside(t, namedNode{newNode(t, gatewaytest.Options{})}, gateway.Options{})
+	o := gateway.Options{HostNames: []string{"etcd.example"}}
+	s := startInside(t, newNode(t, gatewaytest.Options{}), o)
 	dialer := websocket.Dialer{NetDialContext: s.web(t).Transport.(*http.Transport).DialContext}
 	for _, tt := range []struct {
 		host, origin string

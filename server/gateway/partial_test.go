@@ -180,7 +180,7 @@ func TestStallDuringACallFailsIt(t *testing.T) {
 			&pb.PutRequest{Key: []byte("e/1"), Lease: 1},
 			&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE},
 		} {
-			require.NoError(t, must.Get(node.Propose(t.Context(), mvcc.NewRecord(r)))(t).Err)
+			require.NoError(t, must.Get(propose(t.Context(), node, mvcc.NewRecord(r)))(t).Err)
 		}
 		conn, many := s.dial(t), prefixOf("k")
 		many.KeysOnly = true

@@ -22,6 +22,7 @@ type idleNode struct {
 	leader atomic.Int64
 }
 
+func (*idleNode) Stalled() bool       { return false }
 func (*idleNode) Status() status.Etcd { return status.Etcd{ServerID: 1} }
 
 func (n *idleNode) Term() (proto.Epoch, proto.ServerID) {

@@ -20,11 +20,6 @@ type divergedNode struct{ *gatewaytest.Node }
 
 func (divergedNode) Read(func(*mvcc.Store)) {}
 
-func (n divergedNode) ReadUsers(f func(*mvcc.Store)) bool {
-	n.Node.Read(f)
-	return true
-}
-
 func (n divergedNode) Status() status.Etcd {
 	s := n.Node.Status()
 	s.KeysDiffer = true
@@ -43,10 +38,9 @@ func TestDivergedMemberStillChecksPermissions(t *testing.T) {
 	_, err = cluster.MemberList(invalid, &pb.MemberListRequest{})
 	assert.ErrorIs(t, err, rpctypes.ErrGRPCInvalidAuthToken)
 
-	withoutUsers := struct{ gateway.Node }{node}
-	s = startInside(t, withoutUsers, gateway.Options{Authenticator: prefixAuth{}})
-	_, err = pb.NewClusterClient(s.dial(t)).MemberList(ctx, &pb.MemberListRequest{})
-	assert.Error(t, err)
+	node.SetLost(true) // it has no users either
+	_, err = cluster.MemberList(ctx, &pb.MemberListRequest{})
+	assert.ErrorIs(t, err, mvcc.ErrKeysDiffer)
 }
 
 // A caller without permission must not make the leader work.

@@ -23,19 +23,17 @@ type turnsNode struct {
 	writers chan *admission.Client
 }
 
-func (n *turnsNode) Turns() *admission.Scheduler { return n.turns }
-
-func (n *turnsNode) StartPropose(
+func (n *turnsNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	n.writers <- admission.FromContext(ctx)
-	return n.Node.StartPropose(ctx, r)
+	return n.Node.Propose(ctx, r)
 }
 
 func startWithTurns(t *testing.T) (*server, *turnsNode) {
 	clients := make(chan *admission.Client, 9)
 	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), clients}
-	return startInside(t, node, gateway.Options{}), node
+	return startInside(t, node, gateway.Options{Turns: node.turns}), node
 }
 
 // isAnswered makes a call in a goroutine. The channel has an element when it has succeeded.

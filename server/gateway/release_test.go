@@ -26,7 +26,7 @@ func (s *server) fill(t *testing.T, prefix string, n, size int) {
 	t.Helper()
 	for i := range n {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "%s%05d", prefix, i), Value: make([]byte, size)}
-		require.NoError(t, must.Get(s.node.Propose(t.Context(), mvcc.NewRecord(put)))(t).Err)
+		require.NoError(t, must.Get(propose(t.Context(), s.node, mvcc.NewRecord(put)))(t).Err)
 	}
 }
 
@@ -138,7 +138,7 @@ func testRelease(t *testing.T, keys int, method string, request func(int64) mvcc
 		},
 	})
 	apply := func(r mvcc.Message) {
-		require.NoError(t, must.Get(s.node.Propose(t.Context(), mvcc.NewRecord(r)))(t).Err)
+		require.NoError(t, must.Get(propose(t.Context(), s.node, mvcc.NewRecord(r)))(t).Err)
 	}
 	put := func(key string) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Lease: 1}}}

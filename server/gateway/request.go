@@ -16,7 +16,6 @@ import (
 	"zebu/proto"
 	"zebu/server/admission"
 	"zebu/server/etcdmetrics"
-	"zebu/server/internal/optional"
 )
 
 // ClusterID is the cluster id in the headers of all responses. It is the same for every ensemble,
@@ -79,7 +78,7 @@ func (s *Server) readState(f func(*mvcc.Store) error) error {
 	switch {
 	case hasState:
 		return err
-	case s.stalled():
+	case s.Node.Stalled():
 		return errStalled
 	case s.Node.Status().KeysDiffer:
 		return mvcc.ErrKeysDiffer
@@ -92,7 +91,7 @@ func (s *Server) readIfAny(ctx context.Context, f func(*mvcc.Store)) error {
 	return s.retryRefused(ctx, func() error {
 		hasState := false
 		s.Node.Read(func(state *mvcc.Store) { hasState = true; f(state) })
-		if !hasState && s.stalled() {
+		if !hasState && s.Node.Stalled() {
 			return errStalled
 		}
 		return nil
@@ -105,7 +104,7 @@ func (s *Server) read(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) e
 }
 
 func (s *Server) readOnce(ctx context.Context, r mvcc.Message, f func(*mvcc.Store) error) error {
-	if s.stalled() {
+	if s.Node.Stalled() {
 		return errStalled
 	}
 	c, err := s.identify(ctx)
@@ -133,12 +132,12 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 	}
 	err := s.read(ctx, r, func(*mvcc.Store) error { return nil })
 	// An operator needs the status and the members just when the keys differ.
-	if node, ok := s.Node.(optional.UsersNode); ok && errors.Is(err, mvcc.ErrKeysDiffer) {
+	if errors.Is(err, mvcc.ErrKeysDiffer) {
 		c, idErr := s.identify(ctx)
 		if idErr != nil {
 			return idErr
 		}
-		node.ReadUsers(func(state *mvcc.Store) {
+		s.Node.ReadUsers(func(state *mvcc.Store) {
 			err = s.Authenticator.Permit(state, c.user, c.revision, r)
 		})
 	}
@@ -191,11 +190,7 @@ func (s *Server) submit(ctx context.Context, r mvcc.Record) (mvcc.Result, error)
 	var result mvcc.Result
 	var values *mvcc.Values
 	err := s.retryRefused(ctx, func() (err error) {
-		if node, ok := s.Node.(optional.DeferringNode); ok {
-			result, values, err = node.StartPropose(ctx, r)
-		} else {
-			result, err = s.Node.Propose(ctx, r)
-		}
+		result, values, err = s.Node.Propose(ctx, r)
 		if err != nil && !etcdmetrics.IsRepeat(ctx) {
 			ctx = etcdmetrics.AsRepeat(ctx)
 		}

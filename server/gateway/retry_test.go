@@ -51,7 +51,7 @@ func (n *cutOffNode) Renew(ctx context.Context, _ mvcc.LeaseID) (int64, error) {
 	return 30, n.ReadPoint(ctx)
 }
 
-func (n *cutOffNode) StartPropose(
+func (n *cutOffNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	if !etcdmetrics.IsRepeat(ctx) {
@@ -60,7 +60,7 @@ func (n *cutOffNode) StartPropose(
 	if err := n.ReadPoint(ctx); err != nil {
 		return mvcc.Result{}, nil, err
 	}
-	return n.Node.StartPropose(ctx, r)
+	return n.Node.Propose(ctx, r)
 }
 
 func startCutOff(t *testing.T, requestTimeout time.Duration) (*server, *cutOffNode) {

@@ -56,12 +56,10 @@ type faultyNode struct {
 	fault           atomic.Pointer[fault]
 	sent, executed  atomic.Int64 // changes
 	cutOff, stalled atomic.Bool
-	limits          atomic.Pointer[clientlimit.Limiter]
 }
 
-func (n *faultyNode) Stalled() bool                { return n.stalled.Load() }
-func (n *faultyNode) Responsive() bool             { return !n.stalled.Load() }
-func (n *faultyNode) Limits() *clientlimit.Limiter { return n.limits.Load() }
+func (n *faultyNode) Stalled() bool    { return n.stalled.Load() }
+func (n *faultyNode) Responsive() bool { return !n.stalled.Load() }
 
 // ask makes a call that needs a quorum.
 func ask[T any](n *faultyNode, call func() (T, error)) (none T, err error) {
@@ -86,19 +84,14 @@ func change[T any](n *faultyNode, execute func() (T, error)) (result T, err erro
 	return result, err
 }
 
-func (n *faultyNode) StartPropose(
+func (n *faultyNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (_ mvcc.Result, values *mvcc.Values, _ error) {
 	result, err := change(n, func() (result mvcc.Result, err error) {
-		result, values, err = n.Node.StartPropose(ctx, r)
+		result, values, err = n.Node.Propose(ctx, r)
 		return result, err
 	})
 	return result, values, err
-}
-
-// Propose is for logins, which the Authenticator proposes itself.
-func (n *faultyNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
-	return change(n, func() (mvcc.Result, error) { return n.Node.Propose(ctx, r) })
 }
 
 func (n *faultyNode) Reconfigure(ctx context.Context, joining, leaving string) (string, error) {
@@ -129,6 +122,7 @@ func (n *faultyNode) Remaining(ctx context.Context, id mvcc.LeaseID) (int64, err
 type rig struct {
 	t           *testing.T
 	node        *faultyNode
+	gateway     *gateway.Server
 	users       gateway.Authenticator
 	root, guest string // tokens
 
@@ -156,7 +150,6 @@ func withTokenTTL(t *testing.T, ttl time.Duration, test func(*rig)) {
 			Config: config,
 			Mvcc:   mvcc.Options{Authority: keeper.Authority},
 		})}
-		node.limits.Store(clientlimit.New(conf.ClientLimits{}, new(metrics.Registry), nil))
 		g := &rig{t: t, node: node, users: keeper.Authenticator(node)}
 		g.fill()
 		g.serve()
@@ -187,7 +180,7 @@ func (g *rig) fill() {
 func (g *rig) apply(r mvcc.Message) {
 	g.t.Helper()
 	require.NoError(g.t, g.users.Prepare(r))
-	result := must.Get(g.node.Node.Propose(g.t.Context(), mvcc.NewRecord(r)))(g.t)
+	result := must.Get(propose(g.t.Context(), g.node.Node, mvcc.NewRecord(r)))(g.t)
 	require.NoError(g.t, result.Err)
 }
 
@@ -195,12 +188,14 @@ func (g *rig) serve() {
 	t := g.t
 	s := startInside(t, g.node, gateway.Options{
 		Authenticator:   g.users,
+		Limits:          clientlimit.New(conf.ClientLimits{}, new(metrics.Registry), nil),
 		RequestTimeout:  rigTimeout,
 		ElectionTimeout: rigTimeout,
 		SnapshotFile: func(_ mvcc.View, send func(io.Reader, int64) error) error {
 			return send(strings.NewReader("file"), 4)
 		},
 	})
+	g.gateway = s.Server
 	g.conn, g.goClient, g.web = s.dial(t), s.client(t), s.web(t)
 }
 

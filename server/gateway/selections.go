@@ -41,7 +41,7 @@ func (s *Server) selectionSize(ctx context.Context, request mvcc.Message) (n int
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		// A stalled node refuses the request later.
-		if len(r.GetRangeEnd()) == 0 || r.CountOnly || s.stalled() {
+		if len(r.GetRangeEnd()) == 0 || r.CountOnly || s.Node.Stalled() {
 			return 0, nil
 		}
 		count := &pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd, CountOnly: true}

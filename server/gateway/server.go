@@ -27,6 +27,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
+	"zebu/internal/monitor/traffic"
 	"zebu/internal/security/audit"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/etcdtls"
@@ -34,8 +35,8 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/admission"
+	"zebu/server/clientlimit"
 	"zebu/server/gateway/internal/budget"
-	"zebu/server/internal/optional"
 )
 
 // The defaults of [Options], as in etcd.
@@ -77,6 +78,11 @@ type Options struct {
 	Restrictions  Restrictions
 	Incidents     Incidents
 	Routes        http.Handler // serves /zebu/ beside the JSON gateway, unless it is nil
+
+	Limits  *clientlimit.Limiter // nil: clients have no rate limits
+	Turns   *admission.Scheduler // nil: clients take no turns
+	Traffic *traffic.Recorder    // nil: traffic is not recorded
+
 	// ClientURLs returns the client URLs of the members, for MemberList. For a member without an
 	// entry, MemberList returns the member's host with the port of this server. If ClientURLs is
 	// nil, it does so for all members.
@@ -91,6 +97,9 @@ type Options struct {
 	// CORS lists the origins, like https://example.com, whose web pages may send requests. "*"
 	// allows all origins. If the list is empty, every request with an Origin header is refused.
 	CORS []string
+	// HostNames are the names of this server. A web page can point any other name at it (DNS
+	// rebinding).
+	HostNames []string
 
 	// MaxRequestBytes limits the size of a request that is replicated.
 	MaxRequestBytes int
@@ -149,8 +158,7 @@ type Server struct {
 	calls   calls
 	shared  encodings
 	unread  *budget.Limit
-	turns   *admission.Scheduler // nil if clients take no turns
-	joined  atomic.Bool          // whether there has been a leader since the start
+	joined  atomic.Bool // whether there has been a leader since the start
 	// leaderless counts the election timeouts that have ended since there was a leader.
 	leaderless atomic.Int64
 	comparing  chan struct{} // see maxComparing
@@ -182,9 +190,6 @@ func New(o Options) (*Server, error) {
 		unread:    budget.New(o.MaxUnread, o.Log),
 		shared:    encodings{large: map[sliceID]*encoding{}},
 		comparing: make(chan struct{}, maxComparing),
-	}
-	if node, ok := o.Node.(optional.TurnsNode); ok {
-		s.turns = node.Turns()
 	}
 	if s.Membership == nil {
 		s.Membership = serverLines{&clusterServer{s}}

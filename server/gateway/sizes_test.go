@@ -33,7 +33,7 @@ func (s *server) putAll(t *testing.T, kvs []*mvccpb.KeyValue) {
 		put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: kv.Key, Value: kv.Value}}
 		txn.Success = append(txn.Success, &pb.RequestOp{Request: put})
 	}
-	require.NoError(t, must.Get(s.node.Propose(t.Context(), mvcc.NewRecord(&txn)))(t).Err)
+	require.NoError(t, must.Get(propose(t.Context(), s.node, mvcc.NewRecord(&txn)))(t).Err)
 }
 
 func (s *server) awaitNothingUnread(t *testing.T) {

@@ -13,23 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// ProgressReporter is a [Node] that knows whether it hangs. Its methods never hang themselves.
-type ProgressReporter interface {
-	// Stalled reports whether the node has made no progress for some time. It is called for every
-	// read, so it must be fast on a healthy node.
-	Stalled() bool
-	// Responsive reports whether the node is not stalled, and [Node.Read] can be called without
-	// hanging. It may wait until that is known.
-	Responsive() bool
-}
-
 // errStalled makes clients continue at another server.
 var errStalled = status.Error(codes.Unavailable, "etcdserver: server makes no progress")
-
-func (s *Server) stalled() bool {
-	node, ok := s.Node.(ProgressReporter)
-	return ok && node.Stalled()
-}
 
 // hasPeers reports whether clients may have another server to go to.
 func (s *Server) hasPeers() bool {
@@ -67,7 +52,7 @@ func (s *Server) endStalledStreams(stalledFor time.Duration) {
 func (s *Server) outlastStall(hasWatches bool, attempt func() error) error {
 	for {
 		err := attempt()
-		if err != rpctypes.ErrGRPCTimeout || !s.stalled() || (!hasWatches && s.hasPeers()) {
+		if err != rpctypes.ErrGRPCTimeout || !s.Node.Stalled() || (!hasWatches && s.hasPeers()) {
 			return err
 		}
 	}
@@ -75,7 +60,7 @@ func (s *Server) outlastStall(hasWatches bool, attempt func() error) error {
 
 // checkProgress must precede every health check.
 func (s *Server) checkProgress() error {
-	if node, ok := s.Node.(ProgressReporter); ok && !node.Responsive() {
+	if !s.Node.Responsive() {
 		return errStalled
 	}
 	return nil

@@ -74,7 +74,7 @@ func (g *stallRig) stall(d time.Duration) {
 	time.Sleep(d)
 	g.node.stalled.Store(false)
 	put := mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})
-	must.Get(g.node.Propose(g.t.Context(), put))(g.t)
+	must.Get(propose(g.t.Context(), g.node, put))(g.t)
 }
 
 var watchK = &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{

@@ -40,9 +40,9 @@ func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 	// The keys bypass the gateway, whose timeouts a busy machine could exceed.
 	for i := range keys {
 		put := &pb.PutRequest{Key: fmt.Append(nil, i)}
-		must.Get(node.Propose(t.Context(), mvcc.NewRecord(put)))(t)
+		must.Get(propose(t.Context(), node, mvcc.NewRecord(put)))(t)
 	}
-	must.Get(node.Propose(t.Context(), mvcc.NewRecord(&pb.CompactionRequest{Revision: keys})))(t)
+	must.Get(propose(t.Context(), node, mvcc.NewRecord(&pb.CompactionRequest{Revision: keys})))(t)
 	ctx, s := t.Context(), &server{addr: l.Addr().String()}
 	c := s.client(t)
 

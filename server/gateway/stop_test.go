@@ -31,7 +31,7 @@ func TestStopAwaitsWritesInProgress(t *testing.T) {
 			node := &pausingNode{Node: newNode(t, gatewaytest.Options{})}
 			node.resume = make(chan struct{})
 			grant := &pb.LeaseGrantRequest{ID: 1, TTL: longTTL}
-			must.Get(node.Propose(t.Context(), mvcc.NewRecord(grant)))(t)
+			must.Get(propose(t.Context(), node, mvcc.NewRecord(grant)))(t)
 			s := startInside(t, node, gateway.Options{})
 			conn := s.dial(t)
 			time.AfterFunc(time.Second, func() { s.Stop(t.Context()) })

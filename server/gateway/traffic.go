@@ -15,16 +15,7 @@ import (
 
 	"zebu/internal/monitor/traffic"
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
 )
-
-// recorder returns nil if the node records no traffic.
-func (s *Server) recorder() *traffic.Recorder {
-	if node, ok := s.Node.(optional.TrafficNode); ok {
-		return node.Traffic()
-	}
-	return nil
-}
 
 // sampleCall counts a request and its response, which may be nil.
 func (s *Server) sampleCall(ctx context.Context, fullMethod string, request, response any) {
@@ -37,9 +28,8 @@ func (s *Server) sampleCall(ctx context.Context, fullMethod string, request, res
 
 // sample counts requests and bytes for the key of a request.
 func (s *Server) sample(ctx context.Context, fullMethod string, request any, requests, size int) {
-	recorder := s.recorder()
-	if sample, ok := recorder.Sample(traffic.EtcdCalls, size); ok {
-		recorder.Add(sample, traffic.Flow{
+	if sample, ok := s.Traffic.Sample(traffic.EtcdCalls, size); ok {
+		s.Traffic.Add(sample, traffic.Flow{
 			Client: s.trafficClient(ctx),
 			Op:     fullMethod[strings.LastIndexByte(fullMethod, '/')+1:],
 			Target: targetOf(request),
@@ -50,18 +40,17 @@ func (s *Server) sample(ctx context.Context, fullMethod string, request any, req
 
 // sampleEvents counts the events of a response.
 func (s *Server) sampleEvents(ctx context.Context, response *mvcc.WatchResponse) {
-	recorder := s.recorder()
 	var client traffic.Client
 	for _, event := range response.Events {
 		size := response.Bytes / len(response.Events)
-		sample, ok := recorder.Sample(traffic.Events, size)
+		sample, ok := s.Traffic.Sample(traffic.Events, size)
 		if !ok {
 			continue
 		}
 		if client.API == "" {
 			client = s.trafficClient(ctx)
 		}
-		recorder.Add(sample, traffic.Flow{
+		s.Traffic.Add(sample, traffic.Flow{
 			Client: client,
 			Op:     traffic.WatchEvent,
 			Target: rangeTarget(event.Kv.Key, nil),

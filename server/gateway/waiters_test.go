@@ -25,13 +25,13 @@ import (
 // distantNode is a node whose writes are still on their way if the caller does not wait for them.
 type distantNode struct{ *gatewaytest.Node }
 
-func (n distantNode) StartPropose(
+func (n distantNode) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	if ctx.Err() != nil {
 		return mvcc.Result{}, nil, ctx.Err()
 	}
-	return n.Node.StartPropose(ctx, r)
+	return n.Node.Propose(ctx, r)
 }
 
 // TestStopEndsWaiters checks that callers are told to go on with another member, and that their

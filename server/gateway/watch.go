@@ -13,7 +13,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/server/gateway/internal/budget"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 )
 
 // watchServer is etcd's Watch service.
@@ -76,8 +76,8 @@ func (s *watchServer) Watch(stream pb.Watch_WatchServer) error {
 	if s.acceptsFrames {
 		ws.client = s.newReservation(ctx)
 	}
-	if counted, ok := ws.watches.(optional.CountedWatches); ok && ws.client != nil {
-		defer ws.client.Conn().AddWatches(counted)()
+	if ws.client != nil {
+		defer ws.client.Conn().AddWatches(ws.watches)()
 	}
 	go func() {
 		err := ws.receive()
@@ -186,8 +186,8 @@ func (ws *watchStream) sendRejections() error {
 // send sends responses until an error occurs, and returns the error.
 func (ws *watchStream) send(ctx context.Context) error {
 	if ws.client.IsJSON() {
-		ctx = optional.WithWatchBudget(ctx, optional.WatchBudget{
-			MaxJSON: int(min(ws.MaxUnread/budget.JSONCost, math.MaxInt32)),
+		ws.watches.UseJSON(watchbudget.JSON{
+			MaxSize: int(min(ws.MaxUnread/budget.JSONCost, math.MaxInt32)),
 			Copies:  budget.JSONCost - 1,
 		})
 	}
@@ -251,7 +251,7 @@ func (ws *watchStream) sendMessage(head *pb.WatchResponse, events []*mvccpb.Even
 		head.Events = events
 		return ws.stream.SendMsg(head)
 	}
-	message, isLarge := &answer{message: head}, size > optional.SmallWatchResponse
+	message, isLarge := &answer{message: head}, size > watchbudget.SmallResponse
 	if isLarge {
 		encoded, release := ws.shared.ofLarge(events)
 		defer release()

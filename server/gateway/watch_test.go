@@ -161,7 +161,7 @@ func TestSlowWatch(t *testing.T) {
 	const events = 4000
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
 	for range events {
-		must.Get(s.node.Propose(ctx, mvcc.NewRecord(put)))(t)
+		must.Get(propose(ctx, s.node, mvcc.NewRecord(put)))(t)
 	}
 	for next := int64(2); next < events+2; {
 		for _, e := range must.Get(slow.Recv())(t).Events {

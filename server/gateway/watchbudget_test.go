@@ -20,7 +20,7 @@ import (
 	"zebu/proto"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 	"zebu/test/harness/must"
 )
 
@@ -37,7 +37,7 @@ type countedWatches struct {
 	gateway.Watches
 	node     *endlessNode
 	own      int64
-	budget   atomic.Pointer[optional.WatchBudget]
+	budget   atomic.Pointer[watchbudget.JSON]
 	nexts    atomic.Int64
 	isClosed atomic.Bool
 }
@@ -58,11 +58,12 @@ func (n *endlessNode) OpenWatches() gateway.Watches {
 }
 
 func (w *countedWatches) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {
-	w.budget.Store(new(optional.WatchBudgetOf(ctx)))
 	w.nexts.Add(1)
 	event := &mvccpb.Event{Kv: &mvccpb.KeyValue{Value: make([]byte, w.node.valueBytes)}}
 	return []mvcc.WatchResponse{{Events: []*mvccpb.Event{event}, Bytes: w.node.valueBytes}}, ctx.Err()
 }
+
+func (w *countedWatches) UseJSON(json watchbudget.JSON) { w.budget.Store(&json) }
 
 func (w *countedWatches) Holdings() (own, excess int64, lacks bool) {
 	return w.own, w.node.excess.Load(), true
@@ -90,7 +91,7 @@ func TestLargeEventCountsUntilTheClientHasReadIt(t *testing.T) {
 		}
 		synctest.Wait()
 		assert.Equal(t, 1, s.LargeEncodings())
-		assert.Zero(t, *w.budget.Load())
+		assert.Nil(t, w.budget.Load())
 		assert.Less(t, s.Unread(), int64(10_000), "it takes the memory of lists")
 		node.SetLeader(proto.NoServer)
 		time.Sleep(time.Minute)
@@ -103,7 +104,7 @@ func TestLargeEventCountsUntilTheClientHasReadIt(t *testing.T) {
 
 func TestSmallEventsDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, node := startEndless(t, optional.SmallWatchResponse)
+		s, node := startEndless(t, watchbudget.SmallResponse)
 		conn, _ := s.dialStoppable(t)
 		must.Get(pb.NewWatchClient(conn).Watch(t.Context()))(t)
 		w := <-node.opened
@@ -121,7 +122,7 @@ func TestJSONEventsAreConvertedOneAtATime(t *testing.T) {
 		require.Equal(t, http.StatusOK, response.StatusCode)
 		w := <-node.opened
 		synctest.Wait()
-		assert.Equal(t, optional.WatchBudget{MaxJSON: 1 << 20, Copies: 3}, *w.budget.Load())
+		assert.Equal(t, watchbudget.JSON{MaxSize: 1 << 20, Copies: 3}, *w.budget.Load())
 		assert.EqualValues(t, 1, w.nexts.Load())
 	})
 }

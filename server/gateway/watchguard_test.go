@@ -25,7 +25,7 @@ func (g *rig) asRoot(requests ...mvcc.Message) {
 		r := mvcc.NewRecord(m)
 		r.User = "root"
 		r.AuthRevision, _ = g.users.Revision()
-		require.NoError(g.t, must.Get(g.node.Node.Propose(g.t.Context(), r))(g.t).Err)
+		require.NoError(g.t, must.Get(propose(g.t.Context(), g.node.Node, r))(g.t).Err)
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 
 // Node is the part of gateway.Node that an [Authenticator] needs.
 type Node interface {
-	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error)
+	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error)
 	ReadPoint(ctx context.Context) error
 	Read(f func(*mvcc.Store))
 }
@@ -148,7 +148,7 @@ func (a *Authenticator) Authenticate(
 			return nil, toGRPCError(err)
 		}
 		request := &pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: prefix}
-		result, err := a.node.Propose(ctx, mvcc.NewRecord(request))
+		result, _, err := a.node.Propose(ctx, mvcc.NewRecord(request)) // a login has no values
 		if err == nil {
 			err = result.Err
 		}

@@ -64,7 +64,7 @@ func (s *server) apply(record []byte) mvcc.Result {
 	return result
 }
 
-func (s *server) Propose(_ context.Context, r mvcc.Record) (mvcc.Result, error) {
+func (s *server) Propose(_ context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error) {
 	s.Helper()
 	if f := s.before; f != nil {
 		s.before = nil
@@ -72,7 +72,7 @@ func (s *server) Propose(_ context.Context, r mvcc.Record) (mvcc.Result, error) 
 	}
 	b, err := r.Encode()
 	require.NoError(s, err)
-	return s.apply(b), nil
+	return s.apply(b), nil, nil
 }
 
 func (s *server) ReadPoint(context.Context) error {
@@ -104,7 +104,7 @@ func (s *server) at(user string, revision uint64, m mvcc.Message) string {
 	if user != "" {
 		r.User, r.AuthRevision = user, revision
 	}
-	result, err := s.Propose(s.Context(), r)
+	result, _, err := s.Propose(s.Context(), r)
 	require.NoError(s, err)
 	if result.Err != nil {
 		return status.Convert(result.Err).Message()

@@ -1,5 +1,5 @@
 // Package gatewaytest provides a server for tests of gateways. It is a complete [gateway.Node], but
-// it has no ensemble and keeps everything in memory.
+// it has no ensemble and keeps everything in memory. Other fakes embed it.
 package gatewaytest
 
 import (
@@ -20,7 +20,6 @@ import (
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/server/gateway"
-	"zebu/server/internal/optional"
 )
 
 // The defaults of etcd.
@@ -69,10 +68,7 @@ type Node struct {
 	readPoints atomic.Int64
 }
 
-var (
-	_ gateway.Node           = (*Node)(nil)
-	_ optional.DeferringNode = (*Node)(nil)
-)
+var _ gateway.Node = (*Node)(nil)
 
 // storage allows several goroutines to take views.
 type storage struct {
@@ -168,19 +164,23 @@ func (n *Node) ready(ctx context.Context) error {
 	return nil
 }
 
-// Propose implements gateway.Node.
-func (n *Node) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, error) {
-	result, values, err := n.StartPropose(ctx, r)
-	if values != nil {
-		defer values.Close()
+// Proposer is the part of gateway.Node that [Propose] needs.
+type Proposer interface {
+	Propose(context.Context, mvcc.Record) (mvcc.Result, *mvcc.Values, error)
+}
+
+// Propose makes a write without a gateway. The response has all its values.
+func Propose(ctx context.Context, n Proposer, r mvcc.Record) (mvcc.Result, error) {
+	result, values, err := n.Propose(ctx, r)
+	defer values.Close()
+	if err == nil && values != nil {
 		err = values.Fill(func(int) error { return nil })
 	}
 	return result, err
 }
 
-// StartPropose implements [optional.DeferringNode]. The gateway calls it instead of Propose, so a
-// wrapper that intercepts writes must override this method.
-func (n *Node) StartPropose(
+// Propose implements gateway.Node.
+func (n *Node) Propose(
 	ctx context.Context, r mvcc.Record,
 ) (mvcc.Result, *mvcc.Values, error) {
 	n.mu.Lock()
@@ -332,6 +332,24 @@ func (n *Node) Read(f func(*mvcc.Store)) {
 		f(n.store)
 	}
 }
+
+// ReadUsers implements gateway.Node.
+func (n *Node) ReadUsers(f func(*mvcc.Store)) (hasState bool) {
+	n.Read(func(s *mvcc.Store) { hasState = true; f(s) })
+	return hasState
+}
+
+// Stalled implements gateway.Node. The node never stalls.
+func (n *Node) Stalled() bool { return false }
+
+// Responsive implements gateway.Node.
+func (n *Node) Responsive() bool { return true }
+
+// RefusesPuts implements gateway.Node. The node has no disk.
+func (n *Node) RefusesPuts() bool { return false }
+
+// CountReads implements gateway.Node. The node has no such metrics.
+func (n *Node) CountReads(_, _ int) {}
 
 // Renew implements gateway.Node.
 func (n *Node) Renew(ctx context.Context, id mvcc.LeaseID) (int64, error) {

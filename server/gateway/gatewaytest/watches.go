@@ -7,6 +7,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/server/gateway"
+	"zebu/server/internal/watchbudget"
 )
 
 // watches is a stream of watches. The node's lock guards all fields except ready.
@@ -108,6 +109,12 @@ func (w *watches) Cancel(watch int64) {
 func (w *watches) Progress() {
 	w.do(func(h *mvcc.Hub) []mvcc.WatchResponse { return h.Progress(w.id) })
 }
+
+// UseJSON implements gateway.Watches. The node does not limit the memory of watches.
+func (w *watches) UseJSON(watchbudget.JSON) {}
+
+// Holdings implements gateway.Watches.
+func (w *watches) Holdings() (own, excess int64, lacks bool) { return 0, 0, false }
 
 // Next implements gateway.Watches.
 func (w *watches) Next(ctx context.Context) ([]mvcc.WatchResponse, error) {

@@ -10,7 +10,7 @@ import (
 
 	"zebu/internal/sys/sleep"
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 )
 
 // A response that does not fit into [watchMemory] is queued without its large values. Its stream
@@ -54,10 +54,14 @@ func withoutLargeValues(events []*mvccpb.Event) []*mvccpb.Event {
 type outlet struct {
 	returned, rest []mvcc.WatchResponse // parts of given
 	cancelled      map[int64]bool       // watches whose remaining responses are skipped
+	json           watchbudget.JSON
 }
 
+// UseJSON implements gateway.Watches.
+func (w *WatchStream) UseJSON(json watchbudget.JSON) { w.json = json }
+
 // Next waits for responses: some small ones, or one large one. The caller must have sent the
-// previous ones, because their memory no longer counts. ctx may have an [optional.WatchBudget].
+// previous ones, because their memory no longer counts.
 func (w *WatchStream) Next(ctx context.Context) (_ []mvcc.WatchResponse, err error) {
 	for isSkipped := true; isSkipped; isSkipped = w.skips(&w.returned[0]) {
 		w.release(len(w.returned))
@@ -87,7 +91,7 @@ func (w *WatchStream) countNext() int {
 	size := 0
 	for i := range w.rest {
 		size += w.rest[i].Bytes
-		if size > optional.SmallWatchResponse {
+		if size > watchbudget.SmallResponse {
 			return max(i, 1)
 		}
 	}
@@ -97,14 +101,14 @@ func (w *WatchStream) countNext() int {
 // prepare waits for the memory that a response needs besides its place in the queue, and reads the
 // values that it lacks. It may replace the response with a cancellation.
 func (w *WatchStream) prepare(ctx context.Context, r *mvcc.WatchResponse) error {
-	budget := optional.WatchBudgetOf(ctx)
-	if budget.MaxJSON > 0 && r.Bytes > budget.MaxJSON && !r.Fragment {
+	if w.json.MaxSize > 0 && r.Bytes > w.json.MaxSize && !r.Fragment {
 		w.cancelAt(r, r.Events[len(r.Events)-1].Kv.ModRevision+1, reasonTooLarge)
 	}
-	if r.Bytes <= optional.SmallWatchResponse {
+	if r.Bytes <= watchbudget.SmallResponse {
 		return nil
 	}
-	forJSON, lacking := int64(budget.Copies)*int64(min(r.Bytes, budget.MaxJSON)), w.omittedFromFirst()
+	forJSON := int64(w.json.Copies) * int64(min(r.Bytes, w.json.MaxSize))
+	lacking := w.omittedFromFirst()
 	if err := w.borrow(ctx, forJSON+lacking); err != nil || lacking == 0 {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 	"zebu/test/harness/must"
 )
 
@@ -149,7 +149,8 @@ func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 
 func TestWatchIsCancelledAtARevisionThatIsTooLargeForJSON(t *testing.T) {
 	withLittleMemory(t, func(t *testing.T, s *Service, w *WatchStream) {
-		ctx := optional.WithWatchBudget(t.Context(), optional.WatchBudget{MaxJSON: previousSize})
+		ctx := t.Context()
+		w.UseJSON(watchbudget.JSON{MaxSize: previousSize})
 		w.Create(&pb.WatchCreateRequest{Key: testKey, WatchId: 8, PrevKv: true, Fragment: true})
 		w.Create(&pb.WatchCreateRequest{Key: testKey, WatchId: 9})
 		revision := s.apply(t, &pb.PutRequest{Key: testKey})
@@ -203,7 +204,7 @@ func TestStreamReadsOmittedValuesAfterAStall(t *testing.T) {
 }
 
 func TestOnlyLargeValuesAreOmitted(t *testing.T) {
-	record := make([]byte, 1+optional.LargeWatchValue)
+	record := make([]byte, 1+watchbudget.LargeValue)
 	large := &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: record[:1], Value: record[1:]}}
 	small := &mvccpb.Event{Kv: &mvccpb.KeyValue{Value: []byte{0}}}
 	events := []*mvccpb.Event{large, small}

@@ -12,7 +12,7 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/internal/env"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 )
 
 // The marks of [watchMemory], in quarters of the memory for responses.
@@ -41,7 +41,7 @@ const (
 	// eventBytes is about the memory of an event and its encoding, besides keys and values.
 	eventBytes = 256
 	// maxEventBytes is about the most for an event whose large values are omitted.
-	maxEventBytes = eventBytes + 4*optional.LargeWatchValue
+	maxEventBytes = eventBytes + 4*watchbudget.LargeValue
 )
 
 // watchMemory counts the events of all streams, from when they are queued until the client has read
@@ -137,7 +137,7 @@ func (m *watchMemory) excess() int64 {
 }
 
 func isLarge(kv *mvccpb.KeyValue) bool {
-	return kv != nil && len(kv.Value) >= optional.LargeWatchValue
+	return kv != nil && len(kv.Value) >= watchbudget.LargeValue
 }
 
 // newHolding returns a holding with one user. Keys and small values count twice, because the
@@ -171,7 +171,7 @@ func (m *watchMemory) hold(r *mvcc.WatchResponse, mark int64) *holding {
 	fits := m.used()+added <= m.mark(mark) || m.queued.Load()+added <= m.mark(shortMark)
 	// The next round would read such history again for another stream, beside this copy.
 	fits = fits && (mark == lastMark || added <= m.mark(shortMark))
-	if large := h.bytes - h.small; !fits && large > 0 && r.Bytes > optional.SmallWatchResponse {
+	if large := h.bytes - h.small; !fits && large > 0 && r.Bytes > watchbudget.SmallResponse {
 		m.count(h, -1)
 		h = newHolding(withoutLargeValues(r.Events))
 		h.omitted, added = large, h.small

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"zebu/mvcc"
-	"zebu/server/internal/optional"
+	"zebu/server/internal/watchbudget"
 	"zebu/test/harness/must"
 )
 
@@ -64,8 +64,8 @@ func TestSmallValuesCountWithTheirEncoding(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
 		s.openWatch(t, testKey, false)
 		s.openWatch(t, testKey, false)
-		s.put(t, testKey, optional.LargeWatchValue-1)
-		assert.EqualValues(t, eventBytes+2*optional.LargeWatchValue, s.WatchMemory())
+		s.put(t, testKey, watchbudget.LargeValue-1)
+		assert.EqualValues(t, eventBytes+2*watchbudget.LargeValue, s.WatchMemory())
 	})
 }
 
@@ -333,8 +333,7 @@ func TestDeferredPutThatItsRevisionDeletes(t *testing.T) {
 
 func TestConversionsToJSONTakeTurns(t *testing.T) {
 	withMemory(t, func(t *testing.T, s *Service) {
-		budget := optional.WatchBudget{MaxJSON: 2 * previousSize, Copies: 3}
-		ctx := optional.WithWatchBudget(t.Context(), budget)
+		ctx := t.Context()
 		var streams []*WatchStream
 		for range 7 {
 			streams = append(streams, s.openWatch(t, testKey, false))
@@ -343,6 +342,7 @@ func TestConversionsToJSONTakeTurns(t *testing.T) {
 		release := s.occupy(s.memory.mark(fullMark))
 		served, cancels := make(chan int, len(streams)), map[int]context.CancelFunc{}
 		for i, w := range streams {
+			w.UseJSON(watchbudget.JSON{MaxSize: 2 * previousSize, Copies: 3})
 			own, cancel := context.WithCancel(ctx)
 			cancels[i] = cancel
 			go func() {
@@ -472,7 +472,7 @@ func TestLoansAreGrantedAsSoonAsTheyFit(t *testing.T) {
 		second, third := borrow(t.Context(), previousSize), borrow(t.Context(), previousSize)
 		require.Empty(t, second, "it has passed an earlier one")
 		small := s.openWatch(t, []byte("small"), false)
-		s.put(t, []byte("small"), 2*optional.SmallWatchResponse) // it needs no loan
+		s.put(t, []byte("small"), 2*watchbudget.SmallResponse) // it needs no loan
 		requireVersions(t, small, 1)
 		cancel()
 		require.NoError(t, <-second)

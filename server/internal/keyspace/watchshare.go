@@ -6,12 +6,9 @@ import (
 
 	"zebu/mvcc"
 	"zebu/proto"
-	"zebu/server/internal/optional"
 )
 
 // This file has a stream's part of [watchMemory].
-
-var _ optional.CountedWatches = (*WatchStream)(nil)
 
 // blockHeavyStreams blocks the streams that hold more unshared bytes than allowed.
 func (s *Service) blockHeavyStreams(h *mvcc.Hub, allowance int64) {
@@ -50,7 +47,7 @@ func (w *WatchStream) unshared() int64 {
 	return sum
 }
 
-// Holdings implements [optional.CountedWatches].
+// Holdings implements gateway.Watches.
 func (w *WatchStream) Holdings() (own, excess int64, lacks bool) {
 	m := &w.service.memory
 	excess = m.excess()

@@ -11,7 +11,6 @@ import (
 
 	"zebu/internal/sys/sock"
 	"zebu/server/admission"
-	"zebu/server/internal/optional"
 )
 
 // Conn is a client's connection and what its requests hold.
@@ -36,7 +35,7 @@ type Conn struct {
 	calls      list.List                 // of *waiter: the waiting calls, oldest first
 	weight     int64                     // of those calls
 	idleChecks int
-	watches    map[optional.CountedWatches]struct{}
+	watches    map[Watches]struct{}
 	// unreadChecks is like idleChecks, but small responses do not reset it.
 	unreadChecks int
 	acked        int64 // see hasAckedMore

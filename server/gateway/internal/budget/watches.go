@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-
-	"zebu/server/internal/optional"
 )
+
+// Watches is the part of gateway.Watches that a [Limit] needs.
+type Watches interface {
+	Holdings() (own, excess int64, lacks bool)
+}
 
 // NewReceipt returns a reservation for one message of a watch stream, whose memory the node counts.
 // The channel is closed when the message has been sent or dropped.
@@ -18,11 +21,11 @@ func (r *Reservation) NewReceipt() (*Reservation, <-chan struct{}) {
 }
 
 // AddWatches registers a watch stream of the connection, until remove is called.
-func (c *Conn) AddWatches(w optional.CountedWatches) (remove func()) {
+func (c *Conn) AddWatches(w Watches) (remove func()) {
 	c.limit.mu.Lock()
 	defer c.limit.mu.Unlock()
 	if c.watches == nil {
-		c.watches = map[optional.CountedWatches]struct{}{}
+		c.watches = map[Watches]struct{}{}
 	}
 	c.watches[w] = struct{}{}
 	return func() {
