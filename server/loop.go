@@ -291,8 +291,7 @@ func (l *loop) drain() error {
 }
 
 var (
-	_ replica.Log        = (*storage.Batch)(nil)
-	_ storage.Prefetcher = (*replica.Loader)(nil)
-	_ storage.Builder    = (*replica.Loader)(nil)
-	_ storage.Image      = (*replica.Image)(nil)
+	_ replica.Log     = (*storage.Batch)(nil)
+	_ storage.Builder = (*replica.Loader)(nil)
+	_ storage.Image   = (*replica.Image)(nil)
 )

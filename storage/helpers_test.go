@@ -72,8 +72,11 @@ func (m *memImage) Digest() (uint64, bool) {
 	return *m.digest, true
 }
 
-func (m *memImage) NumSessions() int { return len(m.sessions) }
-func (m *memImage) NumACLs() int     { return len(m.acls) }
+func (m *memImage) NumSessions() int                   { return len(m.sessions) }
+func (m *memImage) PrefetchTxns(int, func(int) []byte) {}
+
+func (m *memImage) Err() error   { return nil }
+func (m *memImage) NumACLs() int { return len(m.acls) }
 
 func (m *memImage) Sessions(yield func(proto.SessionID, int32) bool) {
 	for _, s := range m.sessions {

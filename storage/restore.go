@@ -293,7 +293,7 @@ func (r *restoration) listLogs() (err error) {
 
 // replay applies the transactions after LastZxid.
 func (r *restoration) replay() error {
-	ahead := newReadAhead(r.builder)
+	ahead := &readAhead{to: r.builder}
 	logs := logsFrom(r.logs, r.LastZxid+1)
 	for i, df := range logs {
 		var beforeMark int64 // the mark shows that the log was synced up to this offset

@@ -24,6 +24,10 @@ type Builder interface {
 	SetDigest(z proto.Zxid, version int32, digest uint64)
 	// Finish ends the snapshot. z is its zxid.
 	Finish(z proto.Zxid) error
+	// PrefetchTxns gets the next n transactions that [Store.Restore] will replay. They have not
+	// been verified, and may be any bytes. In a large tree, preparing for them saves most of the
+	// time that lookups wait for memory.
+	PrefetchTxns(n int, txn func(i int) []byte)
 }
 
 // SnapshotTail is the part of a snapshot file after the body.
@@ -387,5 +391,8 @@ func (NopBuilder) SetDigest(proto.Zxid, int32, uint64) {}
 
 // Finish does nothing.
 func (NopBuilder) Finish(proto.Zxid) error { return nil }
+
+// PrefetchTxns does nothing.
+func (NopBuilder) PrefetchTxns(int, func(int) []byte) {}
 
 var _ Builder = NopBuilder{}

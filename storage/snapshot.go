@@ -12,7 +12,7 @@ import (
 )
 
 // Image is the state of the tree and the sessions at one zxid. It is the content of a
-// snapshot. An image whose Nodes can end early also has a method Err, which then returns an error.
+// snapshot.
 type Image interface {
 	Zxid() proto.Zxid
 	// Digest returns the digest of the tree. It returns false if digests are disabled.
@@ -24,6 +24,8 @@ type Image interface {
 	// Nodes yields the nodes in pre-order: parents before their children. The path of the root is
 	// "". The arguments of yield are valid only during the call.
 	Nodes(yield func(path string, data []byte, aclID int64, st *proto.StatPersisted) bool)
+	// Err returns an error if Nodes has ended early.
+	Err() error
 }
 
 const (
@@ -131,7 +133,7 @@ func (s *snapWriter) body(img Image) {
 		s.buf = st.Append(s.buf)
 		return s.flushIfFull()
 	})
-	if img, ok := img.(interface{ Err() error }); ok && s.err == nil {
+	if s.err == nil {
 		s.err = img.Err()
 	}
 	s.buf = proto.AppendStr(s.buf, endOfNodes)

@@ -45,6 +45,9 @@ func (img *Image) Zxid() proto.Zxid { return img.zxid }
 // Digest returns the image's digest. It returns false if digests are off.
 func (img *Image) Digest() (uint64, bool) { return img.digest, img.hasDigest }
 
+// Err returns nil, because reading an image in memory cannot fail.
+func (img *Image) Err() error { return nil }
+
 // NumNodes returns the number of nodes. It counts the root once.
 func (img *Image) NumNodes() int { return img.count }
 

@@ -42,6 +42,11 @@ func (e keyEngine) Inspect(dir string) (replicastore.Summary, error) {
 	return replicastore.Summary{Applied: store.Applied(), Empty: store.Empty()}, e.verify(dir)
 }
 
+// Salvage finds nothing, because simulated damage affects a whole key space.
+func (e keyEngine) Salvage(dir string) (mvcc.View, map[string]bool, error) {
+	return nil, nil, fmt.Errorf("%s: %w", dir, mvcc.ErrDamaged)
+}
+
 func (e keyEngine) Remove(dir string) error {
 	if err := e.h.disk.RemoveAll(dir); err != nil {
 		return err

@@ -19,6 +19,8 @@ type Engine interface {
 	Open(dir string) (Storage, error)
 	// Inspect says what Open would find, and changes nothing. The directory need not exist.
 	Inspect(dir string) (Summary, error)
+	// Salvage reads a damaged directory that is not open. Package backend describes it.
+	Salvage(dir string) (view mvcc.View, lost map[string]bool, err error)
 	// Remove removes a directory that is not open, with all its files.
 	Remove(dir string) error
 	// NewID returns a word that no other key space has as its id.

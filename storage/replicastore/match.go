@@ -25,7 +25,7 @@ type plan struct {
 	from     *candidate // nil for a new key space
 	synced   pointer    // the contents of keysSynced
 	accepted *KeysError // the problem that the operator has accepted, or nil
-	salvage  salvager   // makes the keys from those that CURRENT names, or nil
+	salvage  bool       // the keys are made from those that CURRENT names
 }
 
 // open opens a key space that exists. The error is a [KeysError] if it is missing or damaged.

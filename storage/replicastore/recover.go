@@ -359,8 +359,8 @@ func (r *recoverer) checkSpace(p plan) error {
 // openPlanned returns the key space of a plan, which has an id.
 func (r *recoverer) openPlanned(p plan) (*OpenKeys, error) {
 	k := r.h.Keys
-	if p.salvage != nil {
-		return r.salvage(p.salvage)
+	if p.salvage {
+		return r.salvage()
 	}
 	if p.from == nil {
 		if err := k.remove(k.syncedFile()); err != nil { // it has the id of other keys

@@ -20,21 +20,15 @@ import (
 
 // This file salvages a damaged key space; see the package documentation.
 
-// salvager is an [Engine] that can read such a key space. Package backend describes the method.
-type salvager interface {
-	Salvage(dir string) (view mvcc.View, lost map[string]bool, err error)
-}
-
 // planSalvage handles keys that cannot be opened. The error is their problem, with the offer of a
 // salvage if that is possible. There is no error if the operator has accepted it.
 func (r *recoverer) planSalvage(p plan) (plan, error) {
-	engine, canSalvage := r.h.Keys.Engine.(salvager)
 	var damaged *KeysError
-	if !canSalvage || r.h.hasPeers() || !errors.As(r.currentErr, &damaged) {
+	if r.h.hasPeers() || !errors.As(r.currentErr, &damaged) {
 		return p, r.currentErr
 	}
 	problem := *damaged
-	if err := r.surveyLoss(engine, p, &problem); isFailedCall(err) {
+	if err := r.surveyLoss(p, &problem); isFailedCall(err) {
 		return p, err
 	} else if err != nil {
 		r.h.log().Warn("the etcd keys cannot be salvaged", zap.Error(err))
@@ -55,7 +49,7 @@ func (r *recoverer) planSalvage(p plan) (plan, error) {
 	if !accepted {
 		return p, &problem
 	}
-	p.accepted, p.salvage = &problem, engine
+	p.accepted, p.salvage = &problem, true
 	return p, nil
 }
 
@@ -104,7 +98,7 @@ func (k *Keys) findByID(id string) (string, error) {
 }
 
 // surveyLoss adds to a problem what a salvage would lose at most. It changes no file.
-func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) error {
+func (r *recoverer) surveyLoss(p plan, problem *KeysError) error {
 	if name, err := r.h.Keys.findByID(p.synced.name); err == nil {
 		r.currentName = name
 	} else if r.currentName == "" || isFailedCall(err) {
@@ -116,7 +110,7 @@ func (r *recoverer) surveyLoss(engine salvager, p plan, problem *KeysError) erro
 		return err
 	}
 	discard := func(*mvcc.Batch) error { return nil }
-	loss, meta, err := readRemains(engine, dir, mvcc.NewImporter(discard))
+	loss, meta, err := readRemains(r.h.Keys.Engine, dir, mvcc.NewImporter(discard))
 	if err != nil {
 		return err
 	}
@@ -191,7 +185,7 @@ func (r *recoverer) eachAfter(z proto.Zxid, f func(replica.EtcdTxn) error) error
 }
 
 // readRemains passes the records of a damaged key space to an importer.
-func readRemains(engine salvager, dir string, to *mvcc.Importer) (*lostValues, mvcc.Meta, error) {
+func readRemains(engine Engine, dir string, to *mvcc.Importer) (*lostValues, mvcc.Meta, error) {
 	view, changes, err := engine.Salvage(dir)
 	if err != nil {
 		return nil, mvcc.Meta{}, err
@@ -206,7 +200,7 @@ func readRemains(engine salvager, dir string, to *mvcc.Importer) (*lostValues, m
 }
 
 // salvage makes a new key space from the current one and the log, and puts it into use.
-func (r *recoverer) salvage(engine salvager) (*OpenKeys, error) {
+func (r *recoverer) salvage() (*OpenKeys, error) {
 	if err := r.closeUnused(); err != nil { // it is open if only CURRENT is damaged
 		return nil, err
 	}
@@ -217,7 +211,7 @@ func (r *recoverer) salvage(engine salvager) (*OpenKeys, error) {
 	}
 	var loss *lostValues
 	space, err := k.Create(r.Replica.Applied(), func(s Storage) (err error) {
-		loss, _, err = readRemains(engine, old.Dir, mvcc.NewImporter(s.Commit))
+		loss, _, err = readRemains(k.Engine, old.Dir, mvcc.NewImporter(s.Commit))
 		return err
 	})
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 var (
 	fsyncName = regexp.MustCompile(`^([sS]ync([A-Z].*)?|Fsync|Fdatasync)$`)
 	checkName = regexp.MustCompile(`^([pP]ermits?([A-Z].*)?|.*Permitted|[aA]uthorize([A-Z].*)?|` +
-		`[mM]ay(Read|WriteConfig|Call|MoveLeader)|(Subject)?Allowed|` +
+		`[mM]ay(Read|WriteConfig|Call|MoveLeader)|Allowed|` +
 		`HasRole|RosterIsPublic)$`)
 	// refusalName matches the checks that refuse if they are true.
 	refusalName = regexp.MustCompile(`^(isFromOtherSite|LacksScheme)$`)
