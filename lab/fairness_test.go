@@ -238,7 +238,7 @@ func TestUndetectedFaultIsNamed(t *testing.T) {
 		"at 1200ms disk leader x2", "at 1900ms cut follower 1 - follower 2", "at 1900ms power leader",
 		"at 1900ms disk all x3"}, "\n"))
 	require.NoError(t, err)
-	_, series, err := Sweep(sc, ZAB, 1, 2)
+	_, series, err := Sweep(sc, ZAB, 1, 2, func() {})
 	require.NoError(t, err)
 	assert.Equal(t, []string{brief, "at 1900ms power leader"}, series.UndetectedSteps)
 }

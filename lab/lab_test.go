@@ -114,7 +114,7 @@ func TestMaxEvents(t *testing.T) {
 	sc := Lookup("leader-crash")
 	sweep := func(limit int) *Run {
 		sc.MaxEvents = limit
-		r, _, err := Sweep(sc, ZAB, 1, 1)
+		r, _, err := Sweep(sc, ZAB, 1, 1, func() {})
 		require.NoError(t, err)
 		return r
 	}
@@ -132,9 +132,9 @@ func TestMaxEvents(t *testing.T) {
 // TestSweepIsDeterministic checks that the result of a series does not depend on the order in which
 // runs end.
 func TestSweepIsDeterministic(t *testing.T) {
-	_, a, err := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
+	_, a, err := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8, func() {})
 	require.NoError(t, err)
-	_, b, _ := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8)
+	_, b, _ := Sweep(Lookup("leader-power"), RaftPreVote, 1, 8, func() {})
 	assert.Equal(t, b.Stats, a.Stats, "the statistics differ")
 	assert.Equal(t, 8, a.Seeds)
 	assert.Zero(t, a.Violations)

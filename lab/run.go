@@ -52,13 +52,8 @@ func Execute(sc *Scenario, protocolName string, seed uint64, record bool) (*Run,
 
 // Sweep runs a scenario with successive seeds, beginning with first, and aggregates the measures.
 // It records the events of the first run only. The result does not depend on the number of
-// processors.
-func Sweep(sc *Scenario, protocolName string, first uint64, seeds int) (*Run, Series, error) {
-	return SweepWithProgress(sc, protocolName, first, seeds, func() {})
-}
-
-// SweepWithProgress is like [Sweep] and calls done after each run. done may be called concurrently.
-func SweepWithProgress(
+// processors. It calls done after each run, possibly concurrently.
+func Sweep(
 	sc *Scenario, protocolName string, first uint64, seeds int, done func(),
 ) (*Run, Series, error) {
 	if _, err := protocol(protocolName); err != nil {

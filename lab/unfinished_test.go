@@ -12,7 +12,7 @@ func sweepText(t *testing.T, protocol string, seeds int, text string) map[string
 	t.Helper()
 	sc, err := ParseScenario("test", "servers 3\n"+text)
 	require.NoError(t, err)
-	_, series, err := Sweep(sc, protocol, 1, seeds)
+	_, series, err := Sweep(sc, protocol, 1, seeds, func() {})
 	require.NoError(t, err)
 	require.Empty(t, series.Violated)
 	stats := map[string]Stat{}

@@ -26,8 +26,8 @@
 //
 // Reads. [Store.StartRange] and [Store.StartHash] need the read lock; Finish does not. A
 // linearizable read must first wait until the local state has reached the read point that a quorum
-// has confirmed. [ReadOnly] transactions are reads too. [Store.StartRangeInSteps] and
-// [Store.StartHashInSteps] let writes go on during a large selection.
+// has confirmed. [ReadOnly] transactions are reads too. A large selection is made in steps, so that
+// writes can go on.
 //
 // Watches. The server sends the responses to the streams in the order in which the Hub returns
 // them. If a stream accepts no more, the server blocks it with [Hub.Block], and the other streams

@@ -64,7 +64,7 @@ func TestRangeInSteps(t *testing.T) {
 	} {
 		r.Key, r.RangeEnd = numberedKey(3), []byte{0}
 		want, _ := s.Range(r)
-		read, err := s.StartRangeInSteps(r)
+		read, err := s.StartRange(r)
 		require.NoError(t, err)
 		steps := 0
 		err = read.SelectRest(s.between(&steps, func() {
@@ -88,7 +88,7 @@ func TestHashInSteps(t *testing.T) {
 			s.do(&pb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}, nil)
 		}
 		want, _ := s.HashKV(0)
-		h, err := s.StartHashInSteps(0)
+		h, err := s.StartHash(0)
 		require.NoError(t, err)
 		steps := 0
 		require.NoError(t, h.SelectRest(s.between(&steps, func() { s.scramble(g) })))
@@ -104,8 +104,8 @@ func TestStepsStartAgain(t *testing.T) {
 	compact := func() { s.compactAll(s.Revision()) }
 	r := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 	for _, change := range []func(){compact, s.open} {
-		read, _ := s.StartRangeInSteps(r)
-		h, _ := s.StartHashInSteps(0)
+		read, _ := s.StartRange(r)
+		h, _ := s.StartHash(0)
 		s.scramble(g)
 		s.store()
 		change()
@@ -124,7 +124,7 @@ func TestStepsStartAgain(t *testing.T) {
 		}
 	}
 	r.Revision = s.Revision()
-	read, _ := s.StartRangeInSteps(r)
+	read, _ := s.StartRange(r)
 	s.scramble(g)
 	if err := read.SelectRest(s.between(new(0), compact)); err != ErrCompacted {
 		t.Errorf("error %v for a revision that has been compacted", err)

@@ -77,7 +77,7 @@ func (a article) report(t *testing.T, scenario string, seeds int) string {
 	var runs []lab.Run
 	var series []lab.Series
 	for _, protocol := range a.protocols {
-		run, s, err := lab.Sweep(sc, protocol, a.firstSeed, seeds)
+		run, s, err := lab.Sweep(sc, protocol, a.firstSeed, seeds, func() {})
 		require.NoError(t, err)
 		runs, series = append(runs, *run), append(series, s)
 	}

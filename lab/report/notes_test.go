@@ -45,7 +45,7 @@ func TestHealedCutIsNoted(t *testing.T) {
 		require.NoError(t, err)
 		var all []lab.Series
 		for _, protocol := range []string{lab.Zebu, lab.Raft} {
-			_, series, err := lab.Sweep(sc, protocol, 1, 2)
+			_, series, err := lab.Sweep(sc, protocol, 1, 2, func() {})
 			require.NoError(t, err)
 			assert.Empty(t, series.Uncompared, "programs expect only steps there")
 			all = append(all, series)

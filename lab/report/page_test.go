@@ -85,7 +85,7 @@ func laptop(t *testing.T, b *browser.Browser) {
 	for _, sc := range []*lab.Scenario{own, lab.Lookup("reads-lagging"), lab.Lookup("byzantine-too-many")} {
 		var s Section
 		for _, protocol := range []string{lab.ZAB, lab.Raft} {
-			run, series, err := lab.Sweep(sc, protocol, 1, 1)
+			run, series, err := lab.Sweep(sc, protocol, 1, 1, func() {})
 			require.NoError(t, err)
 			s.Runs, s.Series = append(s.Runs, *run), append(s.Series, series)
 		}

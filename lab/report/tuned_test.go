@@ -36,7 +36,7 @@ func tunedStat(t *testing.T, tuning [2]string, fault, measure string, duration l
 	sc, err := lab.ParseScenario("tuned", strings.Replace(text, "power leader", fault, 1))
 	require.NoError(t, err)
 	sc.Duration = min(sc.Duration, duration)
-	_, series, err := lab.Sweep(sc, tuning[0], 1, systemSeeds)
+	_, series, err := lab.Sweep(sc, tuning[0], 1, systemSeeds, func() {})
 	require.NoError(t, err)
 	require.Empty(t, series.Violated)
 	st := first(valuesOf([]lab.Series{series}, measure))[0].stat

@@ -16,7 +16,7 @@ func TestUnfinishedRunsAreShown(t *testing.T) {
 	var runs []lab.Run
 	var series []lab.Series
 	for _, p := range []string{lab.ZAB, lab.Raft} {
-		r, s, err := lab.Sweep(sc, p, 1, 2)
+		r, s, err := lab.Sweep(sc, p, 1, 2, func() {})
 		require.NoError(t, err)
 		runs, series = append(runs, *r), append(series, s)
 	}

@@ -52,7 +52,7 @@ func (s *Server) tryRead(ctx context.Context, serializable bool) error {
 			return err
 		}
 	}
-	var read *mvcc.Read
+	var read *mvcc.Read // a single key needs no further step
 	err := s.readState(func(state *mvcc.Store) (err error) {
 		read, err = state.StartRange(&pb.RangeRequest{Key: []byte{0}, KeysOnly: true, Limit: 1})
 		return err

@@ -102,7 +102,7 @@ func (s *kvServer) selectRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.R
 	}
 	var read *mvcc.Read
 	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
-		read, err = state.StartRangeInSteps(r)
+		read, err = state.StartRange(r)
 		return err
 	})
 	if err != nil {

@@ -145,7 +145,7 @@ func (s *maintenanceServer) hash(
 ) (mvcc.Hash, error) {
 	var hashing *mvcc.Hashing
 	err := s.read(ctx, r, func(state *mvcc.Store) (err error) {
-		hashing, err = state.StartHashInSteps(revision)
+		hashing, err = state.StartHash(revision)
 		return err
 	})
 	if err == nil {

@@ -76,12 +76,16 @@ func filledStore(b *testing.B) *mvcc.Store {
 
 func BenchmarkRange(b *testing.B) {
 	s := filledStore(b)
+	withStore := func(step func(*mvcc.Store) error) error { return step(s) }
 	for name, r := range map[string]*pb.RangeRequest{"all": {}, "keys": {KeysOnly: true}, "page": {Limit: 500}} {
 		r.Key, r.RangeEnd = []byte("key"), []byte{0}
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				read, err := s.StartRange(r)
+				if err == nil {
+					err = read.SelectRest(withStore)
+				}
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -108,7 +108,7 @@ func (o *Options) Run(out, errs io.Writer, scenarios []*lab.Scenario) error {
 		var series []lab.Series
 		sc.MaxEvents = o.maxEvents()
 		for _, p := range o.Protocols {
-			run, s, err := lab.SweepWithProgress(sc, p, o.Seed, o.Seeds, func() {
+			run, s, err := lab.Sweep(sc, p, o.Seed, o.Seeds, func() {
 				n := finished.Add(1)
 				progress.Show(func() string {
 					return fmt.Sprintf("%d of %d runs: %s, %s", n, all, sc.Name, p)
