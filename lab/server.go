@@ -126,9 +126,6 @@ func (s *Server) RecordRole(role string, leader int, epoch int64, note string) {
 	s.w.rolesChanged()
 }
 
-// SetEpoch reports that the server has entered an epoch without changing its role.
-func (s *Server) SetEpoch(epoch int64) { s.epoch = epoch }
-
 // Voted reports that the server has voted for a candidate.
 func (s *Server) Voted(candidate int, round int64, note string) {
 	s.w.record(Event{

@@ -11,11 +11,6 @@ import (
 	"zebu/proto"
 )
 
-// TxnType is the type of a transaction in the ZAB log whose body is an etcd record. ZooKeeper's own
-// types are small numbers, -1, and -10 to -12. A ZooKeeper server stops when it finds this type, so
-// no etcd mutation is proposed while one is a member.
-const TxnType = proto.OpEtcd
-
 // Kind is the kind of the request in a record.
 type Kind uint8
 

@@ -23,6 +23,7 @@ import (
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/storage/backend"
+	"zebu/storage/datadir"
 	"zebu/storage/replicastore"
 	"zebu/test/harness/level"
 	"zebu/test/harness/memnet"
@@ -113,7 +114,7 @@ func TestEtcdLost(t *testing.T) {
 			require.NoError(t, damage(root))
 			_, err := New(Options{Config: cfg, Log: zaptest.NewLogger(t)})
 			assert.ErrorAs(t, err, new(*replicastore.KeysError), "start")
-			if o, err := OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
+			if o, err := datadir.OpenOffline(cfg, zaptest.NewLogger(t)); err != nil {
 				t.Error(err)
 			} else if lost := o.Etcd.Err != nil; lost != (name != "older") || o.Etcd.Dir == "" || o.Close() != nil {
 				t.Errorf("offline: %+v, "+
@@ -182,7 +183,7 @@ func TestEtcdStopWithoutDirectory(t *testing.T) {
 	cfg := etcdConfig(t)
 	s, err := New(Options{Config: cfg, Log: zap.NewNop()})
 	require.NoError(t, err)
-	dir := EtcdDir(cfg)
+	dir := datadir.EtcdDir(cfg)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()

@@ -14,6 +14,7 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/storage/backup"
+	"zebu/storage/datadir"
 )
 
 // TestDamagedValueStopsServer changes a value on the disk of a server that gets no writes. The
@@ -25,7 +26,8 @@ func TestDamagedValueStopsServer(t *testing.T) {
 	v, err := s.Snapshot(t.Context()) // waits until the storage has the key
 	require.NoError(t, err)
 	const name = "000001.segment"
-	assert.NoError(t, os.WriteFile(filepath.Join(EtcdDir(cfg), name), make([]byte, 2000), 0))
+	path := filepath.Join(datadir.EtcdDir(cfg), name)
+	assert.NoError(t, os.WriteFile(path, make([]byte, 2000), 0))
 	saved := fetch(t.Context(), s.SendSnapshot, requestAfter(backup.HistoryPoint{}))
 	assert.ErrorIs(t, saved.err, mvcc.ErrDamaged, "backup")
 	assert.ErrorIs(t, mvcc.WriteImage(io.Discard, v), mvcc.ErrDamaged, "image")

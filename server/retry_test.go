@@ -28,7 +28,6 @@ import (
 type gatewayNode struct{ *Server }
 
 func (n gatewayNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }
-func (n gatewayNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
 func (n gatewayNode) Metrics(io.Writer) error      { return nil }
 
 var propose = gatewaytest.Propose

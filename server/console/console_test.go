@@ -63,7 +63,6 @@ func (n *etcdNode) Propose(
 }
 
 func (n *etcdNode) OpenWatches() gateway.Watches { return etcdWatches{n.Server.OpenWatches(), n} }
-func (n *etcdNode) Read(f func(*mvcc.Store))     { n.Server.Read(f) }
 func (*etcdNode) Metrics(io.Writer) error        { return nil }
 
 type etcdWatches struct {

@@ -41,9 +41,6 @@ var _ gateway.Node = (*etcdNode)(nil)
 // OpenWatches implements [gateway.Node].
 func (n *etcdNode) OpenWatches() gateway.Watches { return n.Server.OpenWatches() }
 
-// Read implements [gateway.Node].
-func (n *etcdNode) Read(f func(*mvcc.Store)) { n.Server.Read(f) }
-
 // Metrics implements [gateway.Node].
 func (n *etcdNode) Metrics(w io.Writer) error {
 	return errors.Join(n.metrics(w), n.WriteEtcdMetrics(w))

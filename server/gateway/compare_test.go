@@ -60,10 +60,10 @@ type coldNode struct {
 	released chan struct{}
 }
 
-func (n *coldNode) Read(f func(*mvcc.Store)) {
+func (n *coldNode) Read(f func(*mvcc.Store)) bool {
 	n.reading.Add(1)
 	<-n.released
-	n.Node.Read(f)
+	return n.Node.Read(f)
 }
 
 // Each read of a cold disk occupies a thread, and a process dies at 10,000 of them.

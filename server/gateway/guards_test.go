@@ -336,9 +336,12 @@ type lockedNode struct {
 	t *testing.T
 }
 
-func (n lockedNode) Stalled() bool          { return true }
-func (n lockedNode) Responsive() bool       { return false }
-func (n lockedNode) Read(func(*mvcc.Store)) { n.t.Error("the state is read") }
+func (n lockedNode) Stalled() bool    { return true }
+func (n lockedNode) Responsive() bool { return false }
+func (n lockedNode) Read(func(*mvcc.Store)) bool {
+	n.t.Error("the state is read")
+	return false
+}
 
 func TestSelectionIsNotCountedOnAStalledNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

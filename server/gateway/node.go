@@ -39,10 +39,10 @@ type Node interface {
 	// change the state and must not keep references to it. A [mvcc.Read] that f starts is finished
 	// outside.
 	//
-	// Read does not call f if the server has no state. This happens while it stops, or if it has
-	// lost its state and has not received a new one from the leader yet. It also happens if
-	// the server is stalled and would have to wait.
-	Read(f func(*mvcc.Store))
+	// Read returns false and does not call f if the server has no state. This happens while it
+	// stops, or if it has lost its state and has not received a new one from the leader yet. It
+	// also happens if the server is stalled and would have to wait.
+	Read(f func(*mvcc.Store)) bool
 	// ReadUsers is like Read, but also works while the keys differ from those of other members. f
 	// must look only at users and roles.
 	ReadUsers(f func(*mvcc.Store)) bool

@@ -156,10 +156,8 @@ type seizingNode struct {
 func (n *seizingNode) Stalled() bool    { return n.reads.Load() < 0 }
 func (n *seizingNode) Responsive() bool { return !n.Stalled() }
 
-func (n *seizingNode) Read(f func(*mvcc.Store)) {
-	if n.reads.Add(-1) >= 0 {
-		n.Node.Read(f)
-	}
+func (n *seizingNode) Read(f func(*mvcc.Store)) bool {
+	return n.reads.Add(-1) >= 0 && n.Node.Read(f)
 }
 
 // A call reads the state several times. Wherever the server stalls, the client must not get only

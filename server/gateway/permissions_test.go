@@ -18,7 +18,7 @@ import (
 // divergedNode serves no keys, but still knows its users.
 type divergedNode struct{ *gatewaytest.Node }
 
-func (divergedNode) Read(func(*mvcc.Store)) {}
+func (divergedNode) Read(func(*mvcc.Store)) bool { return false }
 
 func (n divergedNode) Status() status.Etcd {
 	s := n.Node.Status()

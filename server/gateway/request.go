@@ -73,8 +73,7 @@ func (s *Server) identify(ctx context.Context) (caller, error) {
 // errStalled if the server hangs with it.
 func (s *Server) readState(f func(*mvcc.Store) error) error {
 	var err error
-	hasState := false
-	s.Node.Read(func(state *mvcc.Store) { hasState, err = true, f(state) })
+	hasState := s.Node.Read(func(state *mvcc.Store) { err = f(state) })
 	switch {
 	case hasState:
 		return err
@@ -89,8 +88,7 @@ func (s *Server) readState(f func(*mvcc.Store) error) error {
 // readIfAny calls f with the state if the server has one. It fails only if the server hangs.
 func (s *Server) readIfAny(ctx context.Context, f func(*mvcc.Store)) error {
 	return s.retryRefused(ctx, func() error {
-		hasState := false
-		s.Node.Read(func(state *mvcc.Store) { hasState = true; f(state) })
+		hasState := s.Node.Read(f)
 		if !hasState && s.Node.Stalled() {
 			return errStalled
 		}

@@ -31,9 +31,9 @@ type stallingNode struct {
 func (n *stallingNode) Stalled() bool    { return n.stalled.Load() }
 func (n *stallingNode) Responsive() bool { return !n.stalled.Load() }
 
-func (n *stallingNode) Read(f func(*mvcc.Store)) {
+func (n *stallingNode) Read(f func(*mvcc.Store)) bool {
 	assert.False(n.t, n.Stalled(), "the state of a stalled node is read")
-	n.Node.Read(f)
+	return n.Node.Read(f)
 }
 
 func TestHealthOfStalledNode(t *testing.T) {

@@ -23,9 +23,9 @@ type countingNode struct {
 	reads atomic.Int64
 }
 
-func (n *countingNode) Read(f func(*mvcc.Store)) {
+func (n *countingNode) Read(f func(*mvcc.Store)) bool {
 	n.reads.Add(1)
-	n.Node.Read(f)
+	return n.Node.Read(f)
 }
 
 // TestLargeSelectionsReleaseTheLock checks that writes need not wait for a whole selection.

@@ -22,7 +22,7 @@ import (
 type Node interface {
 	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error)
 	ReadPoint(ctx context.Context) error
-	Read(f func(*mvcc.Store))
+	Read(f func(*mvcc.Store)) bool
 }
 
 // Authenticator implements gateway.Authenticator. The server's mvcc.Store must have an [Authority]

@@ -84,7 +84,7 @@ func (s *server) ReadPoint(context.Context) error {
 	return nil
 }
 
-func (s *server) Read(f func(*mvcc.Store)) { f(s.store) }
+func (s *server) Read(f func(*mvcc.Store)) bool { f(s.store); return true }
 
 func (s *server) revision() uint64 { return s.keeper.state.Load().Revision }
 

@@ -17,7 +17,7 @@ type readOnlyNode struct {
 	store *mvcc.Store
 }
 
-func (n readOnlyNode) Read(f func(*mvcc.Store)) { f(n.store) }
+func (n readOnlyNode) Read(f func(*mvcc.Store)) bool { f(n.store); return true }
 
 func TestFullRecordGetsNoGrant(t *testing.T) {
 	s, err := mvcc.Open(&mvcc.Memory{}, mvcc.Options{})

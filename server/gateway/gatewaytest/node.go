@@ -325,19 +325,17 @@ func (n *Node) ReadPoint(ctx context.Context) error {
 func (n *Node) ReadPoints() int64 { return n.readPoints.Load() }
 
 // Read implements gateway.Node.
-func (n *Node) Read(f func(*mvcc.Store)) {
+func (n *Node) Read(f func(*mvcc.Store)) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if !n.lost {
 		f(n.store)
 	}
+	return !n.lost
 }
 
 // ReadUsers implements gateway.Node.
-func (n *Node) ReadUsers(f func(*mvcc.Store)) (hasState bool) {
-	n.Read(func(s *mvcc.Store) { hasState = true; f(s) })
-	return hasState
-}
+func (n *Node) ReadUsers(f func(*mvcc.Store)) bool { return n.Read(f) }
 
 // Stalled implements gateway.Node. The node never stalls.
 func (n *Node) Stalled() bool { return false }
