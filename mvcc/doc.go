@@ -12,9 +12,9 @@
 //
 // # How a server uses it
 //
-// Writes. For each committed transaction of type [TxnType], the server holds the lock of its state
-// and calls [Store.StartApply] if one of its clients waits, or else [Store.Replay]. It passes the
-// result to [Hub.Publish]. [Values.Fill] completes the response without the lock. For other
+// Writes. For each committed transaction of type [proto.OpEtcd], the server holds the lock of its
+// state and calls [Store.StartApply] if one of its clients waits, or else [Store.Replay]. It passes
+// the result to [Hub.Publish]. [Values.Fill] completes the response without the lock. For other
 // transactions the server calls [Store.Advance]. After a batch of transactions, it calls
 // [Store.Take]. Another goroutine commits the batch, and the server then calls [Store.Stored],
 // again with the lock held. So neither the log nor an apply waits for the storage.
@@ -43,8 +43,8 @@
 //
 // # The record in the ZAB log
 //
-// An etcd mutation is a transaction of type [TxnType], a number that ZooKeeper does not use. Its
-// body:
+// An etcd mutation is a transaction of type [proto.OpEtcd], a number that ZooKeeper does not use.
+// Its body:
 //
 //	kind          1 byte   a Kind: which request it is
 //	epoch         uvarint  0, or the epoch of the leader that decided this: in any other epoch

@@ -26,7 +26,8 @@ type diskNode struct {
 	limited, unlimited atomic.Int32
 }
 
-func (n *diskNode) View() mvcc.View               { return &diskView{n.memory.View(), n, &n.unlimited} }
+func (n *diskNode) View() mvcc.View { return &diskView{n.memory.View(), n, &n.unlimited} }
+
 func (n *diskNode) Read(f func(*mvcc.Store)) bool { f(n.store); return true }
 
 func (n *diskNode) Propose(

@@ -31,9 +31,8 @@ type member struct {
 func newMember(t *testing.T, requests ...mvcc.Message) *member {
 	m, memory := &member{Replica: replica.New(replica.Options{Etcd: true})}, &mvcc.Memory{}
 	store := must.Get(mvcc.Open(memory, mvcc.Options{}))(t)
-	m.keys = Keys{Store: store, View: func() mvcc.View {
-		return mvcc.UncheckedView{Records: failingView{memory.View(), m}}
-	}}
+	view := func() mvcc.View { return mvcc.UncheckedView{Records: failingView{memory.View(), m}} }
+	m.keys = Keys{Store: store, View: view}
 	m.keys.Commit = func() error {
 		for b := store.Take(); b != nil; b = store.Take() {
 			if err := m.call(); err != nil {
