@@ -18,7 +18,8 @@ import (
 func TestWebPagesChangeNothing(t *testing.T) {
 	g := startGuarded(t, nil)
 	level := zap.NewAtomicLevel()
-	h := g.with(Options{Report: statustest.New().Report(), Level: &level, RateInterval: -1, TempDir: t.TempDir()})
+	report := statustest.New().Report()
+	h := g.with(Options{Report: report, Level: &level, RateInterval: -1, TempDir: t.TempDir()})
 	g.guard.Names = []string{"zk1.example.com"}
 	ask := func(method, path, host, origin string) int {
 		r := httptest.NewRequest(method, "/commands/"+path, strings.NewReader(statustest.Snapshot))

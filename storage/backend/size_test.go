@@ -43,7 +43,8 @@ func BenchmarkLargeStore(b *testing.B) {
 			back, err = Open(dir, nil)
 			require.NoError(b, err)
 			view := back.View()
-			require.NoError(b, view.ScanOutlines([]byte{'k'}, []byte{'l'}, func([]byte, mvcc.Outline) error { return nil }))
+			ignore := func([]byte, mvcc.Outline) error { return nil }
+			require.NoError(b, view.ScanOutlines([]byte{'k'}, []byte{'l'}, ignore))
 			view.Close()
 		}
 	})
