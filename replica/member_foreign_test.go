@@ -40,7 +40,7 @@ func TestMemberForgetsForeignServers(t *testing.T) {
 	for _, id := range []proto.ServerID{9, 7, 8} {
 		n.recvForeignVote(id)
 	}
-	want := replica.Exclusions{Foreign: "7 8 9", Strangers: "7 8 9"}
+	want := replica.Exclusions{Foreign: "7 8 9"}
 	assert.Equal(t, want, n.Exclusions(), "exclusions")
 	n.do(func() { n.PeerUp(8) })
 	assert.Equal(t, "7 9", n.Exclusions().Foreign, "strangers after a new connection")

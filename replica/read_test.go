@@ -180,40 +180,6 @@ func TestAnswerSizeIsEstimated(t *testing.T) {
 	}
 }
 
-func TestReadChildrenAnswersLikeRead(t *testing.T) {
-	f, k := dialectFixture(t)
-	c, closed := f.connect("a"), f.connect("closed")
-	f.r.Disconnect(closed)
-	for i, tt := range []struct {
-		c       *Conn
-		req     Request
-		handled bool
-		watches int
-	}{
-		{c, Request{Op: proto.OpGetChildren, Body: joined(readOf("/none"))}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/s/s"))}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n"))[:6]}, false, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n")), Refuse: -1}, false, 0},
-		{closed, Request{Op: proto.OpGetChildren, Body: joined(watchOf("/n"))}, false, 0},
-		{c, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, false, 0},
-		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", ephemeralChildren)}, false, 0},
-		{k, Request{Op: proto.OpFilteredList, Body: listing("/n", allChildren)}, true, 0},
-		{c, Request{Op: proto.OpGetChildren, Body: joined(readOf("/n"))}, true, 0},
-		{c, Request{Xid: 3, Op: proto.OpGetChildren2, Body: joined(watchOf("/n"))}, true, 1},
-	} {
-		reply := f.r.ReadChildren(tt.c, &tt.req)
-		watches := f.r.Watches().Stats().Child.Watches
-		if (reply != nil) != tt.handled || watches != tt.watches {
-			t.Fatalf("%d: got %v and %d watches, want a reply: %t, and %d",
-				i, reply, watches, tt.handled, tt.watches)
-		}
-		if tt.handled {
-			want, _ := f.r.Read(tt.c, &tt.req, []byte{1})
-			assert.Equal(f.t, want, reply.Append([]byte{1}), "reply")
-		}
-	}
-}
-
 func TestWatchesAreCountedForTheLimit(t *testing.T) {
 	f, k := dialectFixture(t)
 	c := f.connect("a")

@@ -290,10 +290,10 @@ func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
 		f.submit(c, i, proto.OpSetData, setDataOf("/"))
 		want = append(want, fmt.Sprintf("a: reply %d OK %v", i, f.r.Proposed()))
 	}
-	assert.True(f.t, c.Busy(), "busy")
+	assert.Equal(f.t, len(want), f.r.Outstanding(), "writes in flight")
 	f.want(f.commit(), want...)
 	f.submit(c, 1, proto.OpPing, nil)
-	assert.True(f.t, c.Busy(), "busy with a read")
+	assert.True(f.t, f.r.HasReadyRequests(), "a read waits for no write")
 }
 
 func TestSyncAfterAClosingRequestIsNotAnswered(t *testing.T) {

@@ -9,10 +9,6 @@ import (
 	"zebu/quorum"
 )
 
-// DefaultObserverCache is the default size, in bytes, of the transactions that an [ObserverMaster]
-// keeps (zookeeper.observerMaster.sizeLimit).
-const DefaultObserverCache = 32 << 20
-
 // ObserverMasterOptions configure a follower that serves observers.
 type ObserverMasterOptions struct {
 	ID      proto.ServerID

@@ -109,7 +109,7 @@ func playedMaster(t *testing.T, o LeaderOptions) *played {
 		Applied:      oldLast,
 		Config:       testConfig(serverIDs{1, 2}, serverIDs{6, 7, 8}, 1),
 		Log:          oldLog(),
-		Cache:        DefaultObserverCache,
+		Cache:        32 << 20,
 		LogSync:      o.LogSync,
 		SnapSync:     o.SnapSync,
 		Timing:       playedTiming,

@@ -62,8 +62,6 @@ func TestReadsNeedTheirPermission(t *testing.T) {
 		list, _ := r.Read(c, recursive, nil)
 		assert.Equal(t, mayRead, bytes.Contains(list, []byte("guarded")),
 			"a recursive list of the parent, with permissions %05b", granted)
-		children := r.ReadChildren(c, &requests.Request{Op: proto.OpGetChildren, Body: with(path, 0)})
-		assert.Equal(t, mayRead, children != nil, "a long list, with permissions %05b", granted)
 	}
 }
 
