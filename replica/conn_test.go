@@ -107,7 +107,7 @@ func TestUnknownSessionIsRefusedOnlyAfterAConfirmation(t *testing.T) {
 		f.want(f.sent())
 	}
 	waiting := f.r.planning.unconfirmedResumes
-	f.r.Disconnect((*Conn)(waiting[0].Conn))
+	f.r.Disconnect(waiting[0].Conn)
 	created := proto.ForwardedRequest{Session: 9, Op: proto.OpCreateSession}
 	created.Body = proto.AppendInt32(nil, 4000)
 	require.NoError(f.t, f.r.planForwarded(-1, &created, nil))

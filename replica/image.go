@@ -8,7 +8,7 @@ import (
 )
 
 // Image returns an immutable copy of the current tree and sessions.
-func (r *Replica) Image() *Image { return (*Image)(r.state.Image()) }
+func (r *Replica) Image() *Image { return r.state.Image() }
 
 // Loader loads a snapshot into a replica that has not started yet. Its methods must be called in
 // the order of the snapshot file (docs/protocol/files.md#snapshots).

@@ -7,7 +7,6 @@ import (
 	"zebu/proto"
 	"zebu/proto/adminaction"
 	"zebu/replica/internal/conns"
-	"zebu/replica/internal/etcdcalls"
 	"zebu/replica/internal/extension"
 	"zebu/replica/internal/requests"
 )
@@ -69,7 +68,7 @@ type adminActions struct{ *memberState }
 
 // route plans an admin action on the leader, or forwards it there. A learner rejects the action if
 // its leader does not support admin actions.
-func (a adminActions) route(c *etcdcalls.Call) {
+func (a adminActions) route(c *Call) {
 	switch {
 	case a.r.mode == leading:
 		a.r.planAdminCall(c, a.findNonEnforcingMembers())
@@ -82,7 +81,7 @@ func (a adminActions) route(c *etcdcalls.Call) {
 		})
 		a.r.kv.Finish(c, nil)
 	default:
-		a.r.call(c)
+		a.r.Call(c)
 	}
 }
 
@@ -110,7 +109,7 @@ func (a adminActions) findNonEnforcingMembers() (answer adminaction.Answer) {
 // planAdminCall plans the admin action in c, adds the result to the initial response a, and stores
 // that response in c.Text. If a transaction was planned, the call finishes only when the client's
 // own server has applied it.
-func (r *Replica) planAdminCall(c *etcdcalls.Call, a adminaction.Answer) {
+func (r *Replica) planAdminCall(c *Call, a adminaction.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
 	if err := r.planAdminRequest(c.Text, &a); err != nil {

@@ -47,7 +47,7 @@ const (
 )
 
 // Differs reports whether the member's tree or keys have diverged, or may have. The member must
-// then keep a copy of its files when a snapshot replaces them.
+// then keep a copy of its files when a snapshot replaces them, and must not serve such keys.
 func (s State) Differs() bool { return s == Disputed || s == Wrong }
 
 // Version identifies the content of a tree or key space by its digest at a zxid.

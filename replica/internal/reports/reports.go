@@ -75,16 +75,16 @@ func (c *Collector) AddDeletedEphemerals(s proto.SessionID, res *znode.Result) {
 	}
 }
 
-// MaxKeptChanges is the largest capacity at which a buffer of changes is reused. A larger one is
+// maxKeptChanges is the largest capacity at which a buffer of changes is reused. A larger one is
 // freed.
-const MaxKeptChanges = 1 << 16
+const maxKeptChanges = 1 << 16
 
 // TakeChanges returns the znode changes since the last call. The slice is reused, so it is valid
 // only until the next change is recorded.
 func (c *Collector) TakeChanges() []TriggeredWatch {
 	changes := c.ready.changes
 	c.ready.changes = changes[:0]
-	if cap(changes) > MaxKeptChanges {
+	if cap(changes) > maxKeptChanges {
 		c.ready.changes = nil
 	}
 	return changes
