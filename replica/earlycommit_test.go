@@ -268,7 +268,7 @@ func TestLeadershipTransferWaitsForEarlyCommits(t *testing.T) {
 	c := e.nodes[1].connect()
 	release := e.delayCommits()
 	e.nodes[1].create(c, "/early", proto.Persistent)
-	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	e.nodes[3].call(replica.Call{Transfer: &replica.Transfer{To: 2}})
 	e.wantNoEnd(e.ids()...)
 	release()
 	e.pass(tickTime)

@@ -86,10 +86,10 @@ func TestCallsNeedKeysAndALeader(t *testing.T) {
 	}
 	f := etcdFixture(t, mvcc.Options{})
 	f.wantCalls(nil, f.ask(&Call{Kind: ReadIndex}))
-	reconfig := f.ask(&Call{Kind: Reconfigure, Leaving: "2"})
+	reconfig := f.ask(&Call{Reconfig: &Reconfiguration{Leaving: "2"}})
 	f.commit()
 	f.wantCalls(nil, reconfig)
-	assert.Equal(f.t, proto.ErrReconfigDisabled, reconfig.Code, "result of a reconfiguration")
+	assert.Equal(f.t, proto.ErrReconfigDisabled, reconfig.Reconfig.Code, "result of a reconfiguration")
 }
 
 func TestReadPointsShareQuestionsAndWaitForTheirZxid(t *testing.T) {
@@ -160,7 +160,7 @@ func TestOpenWritesAtTheEndOfARole(t *testing.T) {
 		if tt.transfers {
 			f.r.kv.RecordTransferComplete()
 		}
-		found, lost, reconfig := f.put(), f.put(), f.ask(&Call{Kind: Reconfigure})
+		found, lost, reconfig := f.put(), f.put(), f.ask(&Call{Reconfig: &Reconfiguration{}})
 		f.endRole(1)
 		assert.Equal(f.t, int64(1), f.r.Etcd().Revision(), "revision before the commit is known")
 		if !tt.keeps && !tt.transfers {

@@ -52,7 +52,7 @@ func TestMemberKnowsSuccessorForShortTime(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	cutBetween(e.meshCut, 1, 2, 3)
 	n := e.nodes[1]
-	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	e.nodes[3].call(replica.Call{Transfer: &replica.Transfer{To: 2}})
 	assert.True(t, n.HasSuccessor(), "HasSuccessor")
 	e.pass(1600)
 	n.do(func() {
@@ -120,7 +120,7 @@ func TestMemberTellsEachLeaderOnceThatItAvoidsLeading(t *testing.T) {
 
 func TestMemberAnswersCallsToTransferLeadership(t *testing.T) {
 	transfer := func(n *node, to proto.ServerID) *replica.Call {
-		return n.call(replica.Call{Kind: replica.TransferLeadership, To: to})
+		return n.call(replica.Call{Transfer: &replica.Transfer{To: to}})
 	}
 	e := servingCluster(t, "vvvo")
 	leader := e.nodes[3]

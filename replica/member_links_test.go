@@ -73,9 +73,7 @@ func TestMemberListsClientURLsOfAllServers(t *testing.T) {
 	for _, id := range []proto.ServerID{2, 3} {
 		c := e.nodes[id].call(replica.Call{Kind: replica.ClientURLs})
 		e.nodes[id].wantAnswer(c, nil)
-		assert.Equal(t, "1 http://host1\n3 http://host3\n4 http://host4\n", c.URLs, "URLs")
-		assert.Equal(t, "map[1:http://host1 3:http://host3 4:http://host4]",
-			fmt.Sprint(replica.ParseClientURLs(c.URLs+"5\nsix x\n")), "parsed URLs")
+		assert.Equal(t, "map[1:http://host1 3:http://host3 4:http://host4]", fmt.Sprint(c.URLs))
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 
 func (n *node) reconfigure(joining, leaving string) {
 	n.cluster.t.Helper()
-	c := n.call(replica.Call{Kind: replica.Reconfigure, Joining: joining, Leaving: leaving})
+	c := n.call(replica.Call{Reconfig: &replica.Reconfiguration{Joining: joining, Leaving: leaving}})
 	n.wantAnswer(c, nil)
-	assert.Equal(n.cluster.t, proto.OK, c.Code, "result of the reconfiguration")
+	assert.Equal(n.cluster.t, proto.OK, c.Reconfig.Code, "result of the reconfiguration")
 }
 
 func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
@@ -176,7 +176,7 @@ func TestMemberFollowsConfigurationWithKeeperWrites(t *testing.T) {
 	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
 		return p.Type != proto.PacketAck
 	}
-	n.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.1=host1:1:2:participant;3"})
+	n.call(replica.Call{Reconfig: &replica.Reconfiguration{Joining: "server.1=host1:1:2:participant;3"}})
 	assert.True(t, n.hasClosed(writer), "closed once it is proposed as a voter")
 	assert.False(t, n.hasClosed(reader), "a client without the writes is closed")
 }
@@ -227,7 +227,7 @@ func TestMemberThatIsReplacedResignsIfItsLearnersHaveLeftAlready(t *testing.T) {
 		}
 		return p.Type != proto.PacketAck
 	}
-	old.call(replica.Call{Kind: replica.Reconfigure, Joining: "server.3=host3:1:2:observer;3"})
+	old.call(replica.Call{Reconfig: &replica.Reconfiguration{Joining: "server.3=host3:1:2:observer;3"}})
 	e.filter = nil
 	old.do(func() {
 		old.Recv(1, ack)

@@ -133,7 +133,7 @@ func TestConfirmationOfALeaderEndsWithItsRole(t *testing.T) {
 	e.pass(2 * tickTime)
 	n.wantSent("from the next leader", waits, "end")
 
-	e.nodes[2].call(replica.Call{Kind: replica.TransferLeadership, To: 3})
+	e.nodes[2].call(replica.Call{Transfer: &replica.Transfer{To: 3}})
 	e.pass(tickTime)
 	e.wantLeader(3, 1, 2, 3)
 	release := e.holdPings()
@@ -152,6 +152,6 @@ func TestUnknownSessionIsNotRefusedDuringATransfer(t *testing.T) {
 		return from != 2 || p.Type != proto.PacketAck
 	}
 	n.connect()
-	n.call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	n.call(replica.Call{Transfer: &replica.Transfer{To: 2}})
 	n.wantSent("during the transfer", n.resumeSession(12345))
 }

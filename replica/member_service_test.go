@@ -69,7 +69,7 @@ func TestNewLeaderDeletesOrphanedEphemerals(t *testing.T) {
 	for _, other := range e.nodes {
 		other.r.Sessions().Remove(lost.Session)
 	}
-	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 2})
+	e.nodes[3].call(replica.Call{Transfer: &replica.Transfer{To: 2}})
 	e.wantLeader(2, 1, 2, 3)
 	assert.True(t, n.has("/alive"), "has the node of a session")
 	assert.False(t, n.has("/lost"), "has the node without one")
@@ -87,7 +87,7 @@ func TestLeaderReapsUnlessItTransfersLeadership(t *testing.T) {
 		n.create(c, "/c/a", proto.Persistent)
 		n.submit(c, proto.OpDelete, &proto.PathVersion{Path: "/c/a", Version: -1})
 		if transfers {
-			n.call(replica.Call{Kind: replica.TransferLeadership, To: 1})
+			n.call(replica.Call{Transfer: &replica.Transfer{To: 1}})
 		}
 		e.pass(200)
 		n.do(n.Reap)
@@ -106,7 +106,7 @@ func TestElectedLeaderTransfersNothingBeforeItServes(t *testing.T) {
 	n := e.add(2)
 	e.settle()
 	assert.Equal(t, proto.Leading, n.State(), "state")
-	n.wantAnswer(n.call(replica.Call{Kind: replica.TransferLeadership, To: 1}), mvcc.ErrNoLeader)
+	n.wantAnswer(n.call(replica.Call{Transfer: &replica.Transfer{To: 1}}), mvcc.ErrNoLeader)
 }
 
 func TestClientReconfiguresThroughAnyMember(t *testing.T) {

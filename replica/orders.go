@@ -73,12 +73,12 @@ func (a adminActions) route(c *Call) {
 	case a.r.mode == leading:
 		a.r.planAdminCall(c, a.findNonEnforcingMembers())
 	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
-		c.Text = adminaction.Encode(adminaction.Answer{
+		c.Admin.Answer = adminaction.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
 				"actions: it runs ZooKeeper, or it is an observer master. "+
 				"Use a voter, and restart a ZooKeeper leader so that another server leads",
 				a.leaderID),
-		})
+		}
 		a.r.kv.Finish(c, nil)
 	default:
 		a.r.Call(c)
@@ -107,17 +107,17 @@ func (a adminActions) findNonEnforcingMembers() (answer adminaction.Answer) {
 }
 
 // planAdminCall plans the admin action in c, adds the result to the initial response a, and stores
-// that response in c.Text. If a transaction was planned, the call finishes only when the client's
-// own server has applied it.
+// that response in c. If a transaction was planned, the call finishes only when the client's own
+// server has applied it.
 func (r *Replica) planAdminCall(c *Call, a adminaction.Answer) {
 	var awaited proto.Zxid
 	before := r.proposed
-	if err := r.planAdminRequest(c.Text, &a); err != nil {
+	if err := r.planAdminRequest(c.Admin, &a); err != nil {
 		a.Refusal = err.Error()
 	} else if r.proposed > before {
 		awaited = r.proposed
 	}
-	c.Text = adminaction.Encode(a)
+	c.Admin.Answer = a
 	r.kv.FinishAfter(c, awaited)
 }
 
@@ -126,13 +126,13 @@ func (r *Replica) planAdminCall(c *Call, a adminaction.Answer) {
 // size.
 const maxPathsInAnswer, maxPathBytes = 3, 4096
 
-// planAdminRequest validates an encoded admin request, and plans it unless it is a dry run. It adds
-// the details of the result to a.
-func (r *Replica) planAdminRequest(text string, a *adminaction.Answer) error {
-	req, err := adminaction.Decode[adminaction.Request](text)
-	if err != nil {
-		return err
+// planAdminRequest validates an admin action, and plans it unless it is a dry run. It adds the
+// details of the result to a.
+func (r *Replica) planAdminRequest(action *AdminAction, a *adminaction.Answer) error {
+	if action.Malformed != nil {
+		return action.Malformed
 	}
+	req := action.Request
 	switch req.Action {
 	case adminaction.SetLimit:
 		a.Until = r.now.Wall + req.For

@@ -10,15 +10,14 @@ import (
 	"zebu/proto"
 	"zebu/proto/adminaction"
 	"zebu/replica"
+	"zebu/replica/internal/extension"
 )
 
 func (n *node) order(r adminaction.Request) adminaction.Answer {
 	n.cluster.t.Helper()
-	call := n.call(replica.Call{Kind: replica.Order, Text: adminaction.Encode(r)})
-	n.wantAnswer(call, nil)
-	a, err := adminaction.Decode[adminaction.Answer](call.Text)
-	require.NoError(n.cluster.t, err)
-	return a
+	action := &replica.AdminAction{Request: r}
+	n.wantAnswer(n.call(replica.Call{Admin: action}), nil)
+	return action.Answer
 }
 
 func (n *node) endSession(s proto.SessionID) adminaction.Answer {
@@ -133,6 +132,44 @@ func TestRefusedOrders(t *testing.T) {
 	assert.Contains(t, n.order(limitOf("alice", 600_000)).Refusal, "100 clients")
 	assert.Contains(t, n.endSession(n.connect().Session).Refusal, "100 sessions")
 	assert.Equal(t, 200, n.r.Orders().Len())
+}
+
+// rewriteAdminAsks passes the texts of the admin actions' ASK packets from a server through f.
+func (e *cluster) rewriteAdminAsks(sender proto.ServerID, f func(string) string) {
+	e.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		a, err := proto.DecodeAsk(p.Data)
+		isAdmin := p.Type == proto.PacketAsk && err == nil && a.Kind == extension.AskAdminAction
+		if isAdmin && from == sender {
+			a.Text = f(a.Text)
+			*p = extension.AskPacket(a)
+		}
+		return true
+	}
+}
+
+func TestAdminActionsAreJSONBetweenServers(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	dryRun := adminaction.Request{
+		Action:  adminaction.EndSession,
+		Session: e.nodes[1].connect().Session,
+		DryRun:  true,
+	}
+	for _, tt := range []struct {
+		sender        proto.ServerID
+		text, refusal string
+	}{
+		{
+			1, fmt.Sprintf(`{"action":"endSession","session":%d,"dryRun":true}`, dryRun.Session),
+			"unexpected end of JSON input",
+		},
+		{3, `{"timeout":30000}`, "the leader's response: unexpected end of JSON input"},
+	} {
+		e.rewriteAdminAsks(tt.sender, func(text string) string {
+			assert.Equal(t, tt.text, text, "the text from server %d", tt.sender)
+			return text[:len(text)-1]
+		})
+		assert.Equal(t, adminaction.Answer{Refusal: tt.refusal}, e.nodes[1].order(dryRun))
+	}
 }
 
 func TestSessionIsEndedWhileAMemberIsDown(t *testing.T) {

@@ -101,7 +101,7 @@ func TestObstaclesToAPreferredLeader(t *testing.T) {
 
 func TestOperatorOutranksPrioritiesForAnHour(t *testing.T) {
 	e := servingCluster(t, "vvv", withPriorities(0, 0, 9), settlingIn3s)
-	e.nodes[3].call(replica.Call{Kind: replica.TransferLeadership, To: 1})
+	e.nodes[3].call(replica.Call{Transfer: &replica.Transfer{To: 1}})
 	e.pass(10_000)
 	e.nodes[2].wantPriorities("an operator transferred")
 	e.wantAfter("the return", 349_000, 353_000, e.nodes[3].isServingLeader)
@@ -131,7 +131,7 @@ func TestStoppingLeaderPrefersTheHigherPriority(t *testing.T) {
 func TestMoveBackToTheHighestPriorityEndsThePause(t *testing.T) {
 	e := servingCluster(t, "vvv", withPriorities(0, 0, 9), settlingIn3s)
 	for _, to := range []proto.ServerID{1, 3} {
-		e.leader().call(replica.Call{Kind: replica.TransferLeadership, To: to})
+		e.leader().call(replica.Call{Transfer: &replica.Transfer{To: to}})
 		e.pass(5000)
 	}
 	e.electAgain()

@@ -32,7 +32,7 @@ func (a *etcdAPI) EtcdURLs(ctx context.Context) (map[proto.ServerID]string, erro
 		return nil, nil
 	}
 	c, err := a.call(ctx, replica.Call{Kind: replica.ClientURLs})
-	return replica.ParseClientURLs(c.URLs), err
+	return c.URLs, err
 }
 
 // Reconfigure changes the members of the ensemble. The arguments have the format of ZooKeeper's
@@ -42,12 +42,8 @@ func (a *etcdAPI) Reconfigure(ctx context.Context, joining, leaving string) (str
 		return "", grpcstatus.Error(codes.Unimplemented,
 			"zebu: a standalone server cannot be reconfigured")
 	}
-	c, err := a.call(ctx, replica.Call{
-		Kind:    replica.Reconfigure,
-		Joining: joining,
-		Leaving: leaving,
-	})
-	if err != nil {
+	c := &replica.Reconfiguration{Joining: joining, Leaving: leaving}
+	if _, err := a.call(ctx, replica.Call{Reconfig: c}); err != nil {
 		return "", err
 	}
 	switch c.Code {
@@ -72,13 +68,7 @@ func (a *etcdAPI) MoveLeader(ctx context.Context, to proto.ServerID) error {
 		return rpctypes.ErrGRPCBadLeaderTransferee
 	}
 	before, _ := a.Term()
-	c := &etcdCall{
-		Call:    replica.Call{Kind: replica.TransferLeadership, To: to},
-		done:    make(chan struct{}, 1),
-		timeout: time.NewTimer(keyspace.RequestTimeout),
-	}
-	defer c.timeout.Stop()
-	_, err := a.callOnce(ctx, c)
+	err := a.transfer(ctx, to)
 	switch {
 	case err == nil:
 	case errors.Is(err, mvcc.ErrNoLeader), errors.Is(err, zab.ErrEnded):

@@ -31,16 +31,23 @@ func (s *Server) TransferLeadership(
 	case to != proto.NoServer && !mayLead(s.loop.role.Load(), to):
 		return self, fmt.Errorf("server %d is not a voter eligible to lead", to)
 	}
+	if err := s.transfer(ctx, to); err != nil {
+		return self, explainTransfer(err, to)
+	}
+	return s.awaitSuccessor(ctx, before, to)
+}
+
+// transfer asks the loop once for a leadership transfer, and waits until this server's role has
+// ended or the transfer has failed.
+func (a *etcdAPI) transfer(ctx context.Context, to proto.ServerID) error {
 	c := &etcdCall{
-		Call:    replica.Call{Kind: replica.TransferLeadership, To: to},
+		Call:    replica.Call{Transfer: &replica.Transfer{To: to}},
 		done:    make(chan struct{}, 1),
 		timeout: time.NewTimer(keyspace.RequestTimeout),
 	}
 	defer c.timeout.Stop()
-	if _, err := s.callOnce(ctx, c); err != nil {
-		return self, explainTransfer(err, to)
-	}
-	return s.awaitSuccessor(ctx, before, to)
+	_, err := a.callOnce(ctx, c)
+	return err
 }
 
 func mayLead(r *roleState, id proto.ServerID) bool {

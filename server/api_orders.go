@@ -42,14 +42,12 @@ func (s *Server) SessionOf(path string) (proto.SessionID, error) {
 func (s *Server) Order(
 	ctx context.Context, req adminaction.Request, by audit.Caller,
 ) (adminaction.Answer, error) {
-	call, err := s.call(ctx, replica.Call{Kind: replica.Order, Text: adminaction.Encode(req)})
-	if err != nil {
+	action := &replica.AdminAction{Request: req}
+	if _, err := s.call(ctx, replica.Call{Admin: action}); err != nil {
 		return adminaction.Answer{}, errOrderUnconfirmed
 	}
-	a, err := adminaction.Decode[adminaction.Answer](call.Text)
+	a := action.Answer
 	switch warning := clientlimit.Warning(a); {
-	case err != nil:
-		return a, fmt.Errorf("the leader's response: %w", err)
 	case a.Refusal != "" && warning != "":
 		return a, errors.New(a.Refusal + ". " + warning)
 	case a.Refusal != "":

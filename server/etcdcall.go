@@ -38,6 +38,9 @@ func (c *etcdCall) ReadLater(values *mvcc.Values) {
 	c.values = values
 }
 
+// Answered wakes the caller. The loop calls it.
+func (c *etcdCall) Answered() { c.done <- struct{}{} }
+
 // abandon releases the values of the response, now or when they arrive. Otherwise the storage could
 // not be closed.
 func (c *etcdCall) abandon() {
@@ -102,7 +105,7 @@ func (a *etcdAPI) callAndRetry(
 				}
 				return answer, open, err
 			}
-			if !mayRepeat(asked.Kind, err) {
+			if !mayRepeat(&c.Call, err) {
 				answer = callResult{c.Call, c.values}
 				c.timeout.Stop()
 				c.Call, c.values = replica.Call{}, nil
@@ -116,14 +119,12 @@ func (a *etcdAPI) callAndRetry(
 	}
 }
 
-// isChange reports whether a call of this kind must not be executed twice.
-func isChange(kind replica.CallKind) bool {
-	return kind == replica.Propose || kind == replica.Reconfigure
-}
+// isChange reports whether a call must not be executed twice.
+func isChange(c *replica.Call) bool { return c.Kind == replica.Propose || c.Reconfig != nil }
 
 // mayRepeat reports whether a call that was answered with err is sent again.
-func mayRepeat(kind replica.CallKind, err error) bool {
-	return err == mvcc.ErrNoLeader || (err == mvcc.ErrFenced && !isChange(kind))
+func mayRepeat(c *replica.Call, err error) bool {
+	return err == mvcc.ErrNoLeader || (err == mvcc.ErrFenced && !isChange(c))
 }
 
 // leaderIsSilent reports whether a call must be held back, because this server hears no leader. A
@@ -182,8 +183,8 @@ func (a *etcdAPI) callOnce(ctx context.Context, c *etcdCall) (answered bool, err
 	if a.progress.ConfirmStall() {
 		return false, errStalled
 	}
-	c.Handle = c
-	mayRefuse := !isChange(c.Kind) // the leader may get a change, and commit it
+	c.Caller = c
+	mayRefuse := !isChange(&c.Call) // the leader may get a change, and commit it
 	queued := a.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &c.Call}})
 	if !queued {
 		return false, keyspace.ErrStopped

@@ -24,7 +24,7 @@ func connectFor(t *testing.T, s *hangingServer, timeout int32) *zktest.Client {
 // transferLeadership makes the leader hand over, and waits until the successor serves.
 func transferLeadership(t *testing.T, leader, successor *hangingServer) {
 	t.Helper()
-	call := &replica.Call{Kind: replica.TransferLeadership, To: successor.env.Config.Quorum.ServerID}
+	call := &replica.Call{Transfer: &replica.Transfer{To: successor.env.Config.Quorum.ServerID}}
 	leader.loop.doOrStop(func(s loopState) error { s.member.Call(call); return nil })
 	wait.Until(t, "the next leader", func() bool {
 		st := successor.Server.Server()

@@ -263,7 +263,7 @@ func TestReplacedLeaderRenewsNoLease(t *testing.T) {
 	resume := sync.OnceFunc(leader.ensemble.fromLinks.Release)
 	defer resume()
 	call := &etcdCall{done: make(chan struct{}, 1)}
-	call.Call = replica.Call{Kind: replica.Renew, Lease: 7, Handle: call}
+	call.Call = replica.Call{Kind: replica.Renew, Lease: 7, Caller: call}
 	leader.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &call.Call}})
 	wait.Until(t, "a new leader", func() bool {
 		now, id := a.Term()

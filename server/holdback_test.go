@@ -102,7 +102,7 @@ func TestEachKindWaitsForAnElection(t *testing.T) {
 			releases = append(releases, s.syncs.Close(t))
 		}
 		wait.Until(t, "the end of the leader's role", func() bool {
-			transfer := &replica.Call{Kind: replica.TransferLeadership, To: a.id()}
+			transfer := &replica.Call{Transfer: &replica.Transfer{To: a.id()}}
 			leader.loop.do(func(l loopState) { l.member.Call(transfer) })
 			return !leader.loop.role.Load().serving
 		})

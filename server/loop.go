@@ -238,8 +238,8 @@ func (l *loop) finish(blocked bool) {
 		l.leases.Store(&changed)
 	}
 	for _, c := range l.replica.TakeCalls() {
-		if call, ok := c.Handle.(*etcdCall); ok {
-			call.done <- struct{}{}
+		if c.Caller != nil {
+			c.Caller.Answered()
 		}
 	}
 	l.sweep()

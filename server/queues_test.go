@@ -184,7 +184,7 @@ func (g *gatedServer) expectBackpressure(b backlog, leader *Server) {
 		g.iterate()
 		before := taken.Count()
 		call := &etcdCall{done: make(chan struct{}, 1)}
-		call.Call = replica.Call{Kind: replica.ReadIndex, Handle: call}
+		call.Call = replica.Call{Kind: replica.ReadIndex, Caller: call}
 		g.loop.in.Push([]inbox.Item{{Kind: inbox.Call, Call: &call.Call}})
 		g.iterate()
 		assert.Equal(t, b.takesInbox, taken.Count() > before,

@@ -81,7 +81,7 @@ func TestRefusedChangesOfTheEnsembleFail(t *testing.T) {
 			proto.ErrReconfigInProgress, proto.ErrBadArguments,
 		} {
 			sent, ended := p.send(t.Context(), reconfigure)
-			sent.Code = code
+			sent.Reconfig.Code = code
 			sent.answer(nil)
 			assert.Equal(t, code == proto.OK, <-ended == nil, code)
 		}

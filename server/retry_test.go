@@ -37,19 +37,21 @@ func errorOnly[T any](_ T, err error) error { return err }
 // loopCall is a method of the etcd API that goes to the loop.
 type loopCall struct {
 	name     string
-	kind     replica.CallKind
+	kind     replica.CallKind // 0 for a reconfiguration or a leadership transfer
 	isChange bool
 	call     func(context.Context, *Server) error
 }
+
+func (c loopCall) isTransfer() bool { return c.name == "MoveLeader" }
 
 var loopCalls = []loopCall{
 	{"Propose", replica.Propose, true, func(ctx context.Context, s *Server) error {
 		return errorOnly(propose(ctx, s, mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})))
 	}},
-	{"Reconfigure", replica.Reconfigure, true, func(ctx context.Context, s *Server) error {
+	{"Reconfigure", 0, true, func(ctx context.Context, s *Server) error {
 		return errorOnly(s.Reconfigure(ctx, "", "9"))
 	}},
-	{"MoveLeader", replica.TransferLeadership, true, func(ctx context.Context, s *Server) error {
+	{"MoveLeader", 0, true, func(ctx context.Context, s *Server) error {
 		return s.MoveLeader(ctx, 9)
 	}},
 	{"ReadPoint", replica.ReadIndex, false, func(ctx context.Context, s *Server) error {
@@ -104,7 +106,7 @@ func (p playedLoop) next(ended <-chan error) (*etcdCall, error) {
 		case <-p.loop.in.Woken():
 			for _, it := range p.loop.in.Take() {
 				if it.Kind == inbox.Call {
-					return it.Call.Handle.(*etcdCall), nil
+					return it.Call.Caller.(*etcdCall), nil
 				}
 			}
 		case err := <-ended:
@@ -120,7 +122,7 @@ func (p playedLoop) send(ctx context.Context, c loopCall) (*etcdCall, <-chan err
 	p.t.Helper()
 	ended := p.begin(ctx, c)
 	sent, err := p.next(ended)
-	if sent == nil || sent.Kind != c.kind {
+	if sent == nil || sent.Kind != c.kind || (sent.Transfer != nil) != c.isTransfer() {
 		p.t.Fatalf("%s: got %+v and %v, want a call for the loop", c.name, sent, err)
 	}
 	return sent, ended
@@ -147,13 +149,13 @@ func TestWhichAnswersOfTheLoopRepeatACall(t *testing.T) {
 				repeats := answer == mvcc.ErrNoLeader || (answer == mvcc.ErrFenced && !c.isChange)
 				wantAttempts, wantErr := 1, answer
 				switch {
-				case repeats && c.kind == replica.TransferLeadership:
+				case repeats && c.isTransfer():
 					wantErr = rpctypes.ErrGRPCNotLeader
 				case repeats:
 					wantAttempts, wantErr = 3, errLastAnswer
 				}
 				sent, ended := p.send(t.Context(), c)
-				if retries > 0 && c.kind != replica.TransferLeadership {
+				if retries > 0 && !c.isTransfer() {
 					sent.answer(mvcc.ErrNoLeader)
 					sent = must.Get(p.next(ended))(t)
 				}
@@ -198,7 +200,7 @@ func TestMemberInTroubleRefusesCallsBeforeItsLoop(t *testing.T) {
 			}
 			calls := map[string]<-chan error{"a retry": retry}
 			for _, c := range loopCalls {
-				if c.kind != replica.TransferLeadership || name == "stalled" { // it may help
+				if !c.isTransfer() || name == "stalled" { // it may help
 					calls[c.name] = p.begin(t.Context(), c)
 				}
 			}
@@ -224,7 +226,7 @@ func TestTroubleRefusesNoChangeThatTheLoopHas(t *testing.T) {
 			var checks []func()
 			for _, c := range loopCalls {
 				for retries := range 3 {
-					if retries > 0 && c.kind == replica.TransferLeadership {
+					if retries > 0 && c.isTransfer() {
 						break
 					}
 					sent, ended := p.send(t.Context(), c)

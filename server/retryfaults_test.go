@@ -72,7 +72,7 @@ var writeFaults = []writeFault{
 	{"the leader hands over", false, func(r *writeRun) {
 		resumeFollower, resumeThird := r.follower.pauseLoop(r.t), r.third.pauseLoop(r.t)
 		r.write(r.leader)
-		transfer := &replica.Call{Kind: replica.TransferLeadership, To: r.third.id()}
+		transfer := &replica.Call{Transfer: &replica.Transfer{To: r.third.id()}}
 		r.leader.loop.do(func(l loopState) { l.member.Call(transfer) })
 		r.write(r.leader)
 		r.write(r.third)

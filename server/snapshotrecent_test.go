@@ -138,7 +138,7 @@ func TestElectionsDoNotPileUpSnapshots(t *testing.T) {
 			leader, _ := splitLeader(t, all)
 			next := all[int(leader.id())%len(all)]
 			wait.Until(t, "the next leader", func() bool {
-				call := &replica.Call{Kind: replica.TransferLeadership, To: next.id()}
+				call := &replica.Call{Transfer: &replica.Transfer{To: next.id()}}
 				leader.loop.doOrStop(func(s loopState) error { s.member.Call(call); return nil })
 				return next.leads()
 			})

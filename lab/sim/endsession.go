@@ -23,8 +23,8 @@ func (w *World) orderSessionEnd(r random, h *Host) {
 	s := w.clients[r.intn(len(w.clients))].session
 	w.tracef("server %d is asked to end session %v", h.id, s)
 	w.check.orderedToEnd[s] = true
-	text := adminaction.Encode(adminaction.Request{Action: adminaction.EndSession, Session: s})
-	h.administer(&replica.Call{Kind: replica.Order, Text: text})
+	req := adminaction.Request{Action: adminaction.EndSession, Session: s}
+	h.administer(&replica.Call{Admin: &replica.AdminAction{Request: req}})
 }
 
 // checkCutOff checks that no connection has a session whose end the server knows to be ordered.

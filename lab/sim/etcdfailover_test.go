@@ -169,7 +169,7 @@ func removalIsInterrupted(t testing.TB) {
 	leader := s.currentLeader()
 	h, removed := s.others(leader)[3], s.others(leader)[0]
 	s.onceBefore(h, proto.PacketProposal, func() { s.after(0, func() { leader.Crash(false) }) })
-	op := h.administer(&replica.Call{Kind: replica.Reconfigure, Leaving: fmt.Sprint(removed.id)})
+	op := h.administer(&replica.Call{Reconfig: &replica.Reconfiguration{Leaving: fmt.Sprint(removed.id)}})
 	s.await("an answer", func() bool { return op.isAnswered })
 	s.finishEtcd()
 }
@@ -251,7 +251,7 @@ func leaderIsLostWhileItMoves(t testing.TB) {
 	leader := s.currentLeader()
 	s.Isolate(leader, true, true)
 	s.putEtcd(leader)
-	move := &replica.Call{Kind: replica.TransferLeadership, To: s.others(leader)[0].id}
+	move := &replica.Call{Transfer: &replica.Transfer{To: s.others(leader)[0].id}}
 	op := leader.administer(move)
 	avoid := func(on bool) { leader.input(func() { leader.m.AvoidLeading(replica.Stopping, on) }) }
 	avoid(true) // so it does not wait for its quorum

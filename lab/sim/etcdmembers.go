@@ -44,7 +44,7 @@ func (w *World) changeEtcdMember(r random, h *Host) {
 		return // two members that cannot vote may leave no quorum
 	}
 	config := via.m.Config()
-	call := &replica.Call{Kind: replica.Reconfigure}
+	change := &replica.Reconfiguration{}
 	switch old := config.Member(h.id); {
 	case old == nil && h.isSpare && config.Version == w.check.config.Version:
 		h.isInvited = true
@@ -53,20 +53,20 @@ func (w *World) changeEtcdMember(r random, h *Host) {
 		if !added.Observer && config.Voters().Len() == 1 {
 			added.DeferVote()
 		}
-		call.Joining = fmt.Sprintf("server.%d=%v", h.id, &added)
+		change.Joining = fmt.Sprintf("server.%d=%v", h.id, &added)
 	case old == nil:
 		return
 	case old.Observer && !r.chance(4):
 		voter := *old
 		voter.Observer = false
-		call.Joining = fmt.Sprintf("server.%d=%v", h.id, &voter)
+		change.Joining = fmt.Sprintf("server.%d=%v", h.id, &voter)
 	case r.chance(2) && (old.Observer || config.Voters().Len() > 1):
-		call.Leaving = fmt.Sprint(h.id)
+		change.Leaving = fmt.Sprint(h.id)
 	default:
 		return
 	}
-	w.tracef("server %d is asked for +%s -%s", via.id, call.Joining, call.Leaving)
-	via.administer(call)
+	w.tracef("server %d is asked for +%s -%s", via.id, change.Joining, change.Leaving)
+	via.administer(&replica.Call{Reconfig: change})
 }
 
 // countEtcdChange counts the rare steps in a change of the configuration in force at a leader.

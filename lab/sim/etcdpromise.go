@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -52,12 +53,25 @@ func (op *etcdOp) send(h *Host) {
 // administer passes a call of an operator to a server. Only the checks wait for its answer.
 func (h *Host) administer(call *replica.Call) *etcdOp {
 	op := &etcdOp{kind: call.Kind, call: call}
-	call.Handle = op
-	if call.Kind == replica.Reconfigure {
+	call.Caller = op
+	if call.Reconfig != nil {
 		h.w.etcd.reconfigs = append(h.w.etcd.reconfigs, op)
 	}
 	op.send(h)
 	return op
+}
+
+// name describes the call for a failure.
+func (op *etcdOp) name() string {
+	switch c := op.call; {
+	case c.Reconfig != nil:
+		return "a reconfiguration"
+	case c.Transfer != nil:
+		return "a leadership transfer"
+	case c.Admin != nil:
+		return "an admin action"
+	}
+	return fmt.Sprint("a call of kind ", op.kind)
 }
 
 // checkOpenCalls checks that a server's calls still have something to wait for. Only a write can
@@ -72,8 +86,8 @@ func (h *Host) checkOpenCalls() {
 			isOwed = !h.m.Serving() || h.roleChanges != op.origin.role
 		}
 		if isOwed {
-			h.w.recordFailure("server %d does not answer a call of kind %d from %v in epoch %d",
-				h.id, op.kind, op.origin.at, op.origin.epoch)
+			h.w.recordFailure("server %d does not answer %s from %v in epoch %d",
+				h.id, op.name(), op.origin.at, op.origin.epoch)
 		}
 	}
 }
@@ -91,14 +105,14 @@ func (w *World) checkCallsEnd() {
 func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
 	i := slices.Index(h.openCalls, op)
 	if i < 0 {
-		c.w.recordFailure("server %d answers a call of kind %d twice", h.id, op.kind)
+		c.w.recordFailure("server %d answers %s twice", h.id, op.name())
 		return
 	}
 	h.openCalls, op.isAnswered = slices.Delete(h.openCalls, i, i+1), true
 	err := op.call.Err
 	if err != nil && !c.mayFail(h, op) {
-		c.w.recordFailure("server %d ends a call of kind %d from epoch %d without need: %v",
-			h.id, op.kind, op.origin.epoch, err)
+		c.w.recordFailure("server %d ends %s from epoch %d without need: %v",
+			h.id, op.name(), op.origin.epoch, err)
 	}
 	switch _, epoch := h.m.Epochs(); {
 	case op.kind != replica.Propose:
@@ -113,7 +127,7 @@ func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
 	if (isAboutLease || op.kind == replica.ReadIndex) && err == nil {
 		h.checkConfirmed("a call", op.origin.at)
 	}
-	if op.kind == replica.Reconfigure && err == nil {
+	if op.call.Reconfig != nil && err == nil {
 		c.checkReconfiguration(h, op)
 	}
 	if op.kind == replica.ReadIndex && err == nil && h.rep.Applied() < op.origin.committed {
@@ -126,13 +140,13 @@ func (c *etcdChecker) checkOutcome(h *Host, op *etcdOp) {
 // it has succeeded.
 func (c *etcdChecker) checkReconfiguration(h *Host, op *etcdOp) {
 	check := &c.w.check
-	for z := h.rep.Applied(); op.call.Code == proto.OK; z = check.previous(z) {
+	for z := h.rep.Applied(); op.call.Reconfig.Code == proto.OK; z = check.previous(z) {
 		z = check.lastReconfig(z, op.origin.committed)
 		if z == 0 {
 			c.w.recordFailure("server %d reports the configuration %q, but no transaction has it",
-				h.id, op.call.Config)
+				h.id, op.call.Reconfig.Config)
 		}
-		if z == 0 || check.txns[z].config.String() == op.call.Config {
+		if z == 0 || check.txns[z].config.String() == op.call.Reconfig.Config {
 			return
 		}
 	}
@@ -158,7 +172,7 @@ func (w *World) checkRefusedReconfigs() {
 		}
 		i := slices.IndexFunc(calls, func(op *etcdOp) bool {
 			server := proto.ServerID(uint64(x.hdr.ClientID) >> 56) // a session id begins with it
-			isRefused := op.call.Code != proto.OK ||
+			isRefused := op.call.Reconfig.Code != proto.OK ||
 				(op.call.Err != nil && op.call.Err != mvcc.ErrUnknown)
 			return !isRefused && op.origin.epoch == z.Epoch() && op.origin.host.id == server
 		})
@@ -173,11 +187,11 @@ func (w *World) checkRefusedReconfigs() {
 // mayFail reports whether a server has a reason for the error of a call. A write has an unknown
 // result only if the server cannot know it, which is after a snapshot.
 func (c *etcdChecker) mayFail(h *Host, op *etcdOp) bool {
-	o, isWrite := &op.origin, op.kind == replica.Propose || op.kind == replica.Reconfigure
+	o, isWrite := &op.origin, op.kind == replica.Propose || op.call.Reconfig != nil
 	isInterrupted := !o.serving || !h.m.Serving() || h.roleChanges != o.role
 	switch op.call.Err {
 	case mvcc.ErrNoLeader:
-		return isInterrupted || (op.kind == replica.TransferLeadership && h.role != proto.Leading)
+		return isInterrupted || (op.call.Transfer != nil && h.role != proto.Leading)
 	case mvcc.ErrFenced:
 		return isInterrupted && !isWrite
 	case mvcc.ErrMixedEnsemble:
@@ -186,12 +200,12 @@ func (c *etcdChecker) mayFail(h *Host, op *etcdOp) bool {
 		return c.w.keysMayDiffer
 	case mvcc.ErrUnknown:
 	default:
-		return op.kind == replica.TransferLeadership // it has many reasons of its own
+		return op.call.Transfer != nil // it has many reasons of its own
 	}
 	switch {
 	case !isWrite || !isInterrupted:
 		return false
-	case !h.memberOptions().FastFailover || op.kind == replica.Reconfigure:
+	case !h.memberOptions().FastFailover || op.call.Reconfig != nil:
 	case h.rep.Etcd() != o.store:
 		c.w.check.count("etcd results hidden by a snapshot")
 	default:

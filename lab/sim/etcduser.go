@@ -86,7 +86,7 @@ func (u *etcdUser) sendRequest() {
 func (u *etcdUser) send(h *Host, op *etcdOp, lease mvcc.LeaseID) {
 	c := &u.w.etcd
 	u.op, op.user, op.started = op, u, c.tick()
-	op.call = &replica.Call{Kind: op.kind, Handle: op, Lease: lease}
+	op.call = &replica.Call{Kind: op.kind, Caller: op, Lease: lease}
 	if op.kind == replica.Propose {
 		r := mvcc.NewRecord(op.request)
 		r.User = fmt.Sprint(op.started) // tells equal requests apart
@@ -183,26 +183,30 @@ func (u *etcdUser) txn(key []byte) *pb.TxnRequest {
 // answerEtcd passes the results of calls to the users.
 func (h *Host) answerEtcd() {
 	for _, c := range h.rep.TakeCalls() {
-		op, ok := c.Handle.(*etcdOp)
-		if !ok {
-			continue
+		if c.Caller != nil {
+			c.Caller.Answered()
 		}
-		if op.unread != nil {
-			if err := op.unread.Fill(func(int) error { return nil }); err != nil {
-				h.w.recordFailure("server %d cannot complete a response: %v", h.id, err)
-			}
-			op.unread.Close()
-		}
-		h.w.etcd.checkOutcome(h, op)
-		u := op.user
-		if u == nil || u.op != op { // no user waits for the response
-			continue
-		}
-		h.finishEtcd(op)
-		u.op = nil
-		u.done++
-		h.w.after(h.w.o.Think+Time(h.w.intn(int(maxEtcdPause))), u.sendRequest)
 	}
+}
+
+// Answered checks the result of the call, and passes it to its user.
+func (op *etcdOp) Answered() {
+	h := op.origin.host
+	if op.unread != nil {
+		if err := op.unread.Fill(func(int) error { return nil }); err != nil {
+			h.w.recordFailure("server %d cannot complete a response: %v", h.id, err)
+		}
+		op.unread.Close()
+	}
+	h.w.etcd.checkOutcome(h, op)
+	u := op.user
+	if u == nil || u.op != op { // no user waits for the response
+		return
+	}
+	h.finishEtcd(op)
+	u.op = nil
+	u.done++
+	h.w.after(h.w.o.Think+Time(h.w.intn(int(maxEtcdPause))), u.sendRequest)
 }
 
 // sendEtcdEvents passes the responses of watches to their users.

@@ -107,7 +107,7 @@ func (h *Host) avoidLeading(applies bool) {
 func (w *World) moveLeader(to *Host) {
 	if h := w.newestLeader(); h != nil {
 		w.tracef("server %d is asked to transfer leadership to %d", h.id, to.id)
-		h.administer(&replica.Call{Kind: replica.TransferLeadership, To: to.id})
+		h.administer(&replica.Call{Transfer: &replica.Transfer{To: to.id}})
 	}
 }
 

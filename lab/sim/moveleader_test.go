@@ -36,9 +36,9 @@ func (m *mover) move() {
 	m.after(m.every/2+Time(m.intn(int(m.every))), m.move)
 	for _, h := range m.hosts {
 		if h.up && !h.paused && h.m != nil && h.m.Serving() && h.m.State() == proto.Leading {
-			call := &replica.Call{Kind: replica.TransferLeadership, To: m.hosts[m.intn(m.o.Voters)].id}
+			call := &replica.Call{Transfer: &replica.Transfer{To: m.hosts[m.intn(m.o.Voters)].id}}
 			m.moves = append(m.moves, call)
-			m.tracef("server %d is asked to transfer leadership to %d", h.id, call.To)
+			m.tracef("server %d is asked to transfer leadership to %d", h.id, call.Transfer.To)
 			h.input(func() { h.m.Call(call) })
 		}
 	}
@@ -117,7 +117,7 @@ func TestMoveLeader(t *testing.T) {
 			from := s.currentLeader()
 			to := s.hosts[(from.index+1+i%(voters-1))%voters]
 			epoch := from.m.Vote().Epoch
-			call := &replica.Call{Kind: replica.TransferLeadership, To: to.id}
+			call := &replica.Call{Transfer: &replica.Transfer{To: to.id}}
 			from.input(func() { from.m.Call(call) })
 			start := s.now
 			s.await(fmt.Sprintf("server %d leads", to.id), func() bool {
@@ -151,7 +151,7 @@ func TestMoveLeaderInEmptyEpoch(t *testing.T) {
 		t.Fatalf("the restarted server is at %v, want more than %v", got, other)
 	}
 
-	from.input(func() { from.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: to.id}) })
+	from.input(func() { from.m.Call(&replica.Call{Transfer: &replica.Transfer{To: to.id}}) })
 	s.await("another leader", func() bool {
 		return s.allServing() && from.m.State() != proto.Leading
 	})

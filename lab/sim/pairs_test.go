@@ -18,7 +18,7 @@ func (s *script) someFollower() *Host {
 }
 
 func (s *script) startTransfer(to *Host) *replica.Call {
-	from, call := s.currentLeader(), &replica.Call{Kind: replica.TransferLeadership, To: to.id}
+	from, call := s.currentLeader(), &replica.Call{Transfer: &replica.Transfer{To: to.id}}
 	from.input(func() { from.m.Call(call) })
 	return call
 }

@@ -108,7 +108,7 @@ func clientsStayConnectedWith(t testing.TB, seed uint64) {
 		case 2:
 			leader.Pause()
 		default:
-			call := &replica.Call{Kind: replica.TransferLeadership, To: s.others(leader)[0].id}
+			call := &replica.Call{Transfer: &replica.Transfer{To: s.others(leader)[0].id}}
 			leader.input(func() { leader.m.Call(call) })
 		}
 		s.awaitServers(epoch)

@@ -96,7 +96,7 @@ func (s *script) restartFromSnapshot(h *Host) {
 func (s *script) makeLeader(h *Host) {
 	s.t.Helper()
 	if old := s.currentLeader(); old != h {
-		old.input(func() { old.m.Call(&replica.Call{Kind: replica.TransferLeadership, To: h.id}) })
+		old.input(func() { old.m.Call(&replica.Call{Transfer: &replica.Transfer{To: h.id}}) })
 	}
 	s.await("the leader", func() bool { return h.leads() && s.allServing() })
 }

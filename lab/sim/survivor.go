@@ -99,7 +99,7 @@ func (w *World) requestAddition(leader *Host, member quorum.Member) {
 	line := fmt.Sprintf("server.%d=%v", member.ID, &member)
 	switch c := w.clients[0]; { // it has the permission
 	case w.o.allEtcd:
-		call := &replica.Call{Kind: replica.Reconfigure, Joining: line}
+		call := &replica.Call{Reconfig: &replica.Reconfiguration{Joining: line}}
 		leader.input(func() { leader.m.Call(call) })
 	case c.stopped:
 		c.resetSession()

@@ -219,23 +219,18 @@ func (x Exclusive) evaluate(zxid proto.Zxid, record []byte, c *Call) (mvcc.Resul
 	return res, nil
 }
 
-// deferredReader is implemented by a call's Handle if the caller reads the values for the response
-// outside the loop; see [mvcc.Store.StartApply].
-type deferredReader interface{ ReadLater(*mvcc.Values) }
-
 // applyToStore applies a record to the store. It reads the values for a response only if there is a
-// waiting call c, and leaves that to c's Handle if it is a deferredReader.
+// waiting call c, and leaves that to c's Caller if it has one.
 func (x Exclusive) applyToStore(c *Call, zxid proto.Zxid, record []byte) (mvcc.Result, error) {
 	if c == nil {
 		return x.store.Replay(zxid, record)
 	}
-	caller, ok := c.Handle.(deferredReader)
-	if !ok {
+	if c.Caller == nil {
 		return x.store.Apply(zxid, record)
 	}
 	result, values, err := x.store.StartApply(zxid, record)
 	if values != nil {
-		caller.ReadLater(values)
+		c.Caller.ReadLater(values)
 	}
 	return result, err
 }

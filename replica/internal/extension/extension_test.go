@@ -21,7 +21,9 @@ func TestURLsSurviveTheirFormat(t *testing.T) {
 		ps.SetURL(id, url)
 	}
 	ps.SetURL(2, "")
-	assert.Equal(t, want, ParseURLs(ps.FormatURLs()), "URLs")
+	text := FormatURLs(ps.URLs())
+	assert.Equal(t, "1 http://a:1\n3 https://[::1]:2\n", text, "the text of an ASK packet")
+	assert.Equal(t, want, ParseURLs(text+"5\nsix x\n"), "URLs")
 }
 
 func TestKeeperWritesNeedEveryServerThatCouldLead(t *testing.T) {

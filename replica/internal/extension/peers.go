@@ -79,21 +79,23 @@ func (ps *Peers) BothHave(id proto.ServerID, ext proto.Extensions) bool {
 // SetURL records where a server offers the etcd API. "" means that this is unknown.
 func (ps *Peers) SetURL(id proto.ServerID, url string) { ps.urls[id] = url }
 
-// URL returns where a server offers the etcd API, or "".
-func (ps *Peers) URL(id proto.ServerID) string { return ps.urls[id] }
+// URLs returns a copy of the known URLs.
+func (ps *Peers) URLs() map[proto.ServerID]string {
+	known := maps.Clone(ps.urls)
+	maps.DeleteFunc(known, func(_ proto.ServerID, url string) bool { return url == "" })
+	return known
+}
 
-// FormatURLs returns a line for each known URL: the server's id, a space and the URL.
-func (ps *Peers) FormatURLs() string {
+// FormatURLs returns a line for each URL: the server's id, a space and the URL.
+func FormatURLs(urls map[proto.ServerID]string) string {
 	var b strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(ps.urls)) {
-		if url := ps.urls[id]; url != "" {
-			fmt.Fprintf(&b, "%d %s\n", id, url)
-		}
+	for _, id := range slices.Sorted(maps.Keys(urls)) {
+		fmt.Fprintf(&b, "%d %s\n", id, urls[id])
 	}
 	return b.String()
 }
 
-// ParseURLs parses the result of [Peers.FormatURLs].
+// ParseURLs parses the result of [FormatURLs].
 func ParseURLs(text string) map[proto.ServerID]string {
 	all := map[proto.ServerID]string{}
 	for line := range strings.Lines(text) {

@@ -16,7 +16,7 @@ const (
 	Request Kind = iota // a request of a client that has a session
 	Connect             // the first frame of a connection, which the loop decodes
 	Closed              // the reader of a connection has ended
-	Call                // a call of the etcd API
+	Call                // a [replica.Call]
 )
 
 // Item is a task for the loop. Its body is in the arena of the inbox and is valid until the next
