@@ -9,7 +9,6 @@ import (
 
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/replica/internal/extension"
 	"zebu/replica/internal/parttest"
 )
 
@@ -74,7 +73,7 @@ func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
 	announceOldLines := e.filter
 	e.filter = func(from, to proto.ServerID, p *proto.QuorumPacket) bool {
 		if p.Type == proto.PacketLeaderInfo {
-			old := proto.PacketExtensions(p) &^ extension.RecordsLearners
+			old := proto.PacketExtensions(p) &^ proto.ExtRecordsLearners
 			p.Data = slices.Clone(p.Data)
 			binary.BigEndian.PutUint32(p.Data[8:], uint32(old))
 		}

@@ -7,7 +7,6 @@ import (
 	"zebu/proto"
 	"zebu/proto/adminaction"
 	"zebu/replica/internal/conns"
-	"zebu/replica/internal/extension"
 	"zebu/replica/internal/requests"
 )
 
@@ -72,7 +71,7 @@ func (a adminActions) route(c *Call) {
 	switch {
 	case a.r.mode == leading:
 		a.r.planAdminCall(c, a.findNonEnforcingMembers())
-	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, extension.AdminActions):
+	case a.r.mode == forwarding && !a.peers.Has(a.leaderID, proto.ExtAdminActions):
 		c.Admin.Answer = adminaction.Answer{
 			Refusal: fmt.Sprintf("server %d, which this server follows, does not support admin "+
 				"actions: it runs ZooKeeper, or it is an observer master. "+
@@ -96,7 +95,7 @@ func (a adminActions) findNonEnforcingMembers() (answer adminaction.Answer) {
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
-		case id == a.o.ID, a.peers.Has(id, extension.AdminActions):
+		case id == a.o.ID, a.peers.Has(id, proto.ExtAdminActions):
 		case a.peers.Knows(id) && a.leader.links.Has(id):
 			answer.NotObeying = append(answer.NotObeying, id)
 		default:

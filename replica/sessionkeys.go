@@ -95,12 +95,12 @@ func (s sessionKeys) recordLearner(from proto.ServerID, p *proto.QuorumPacket) {
 		return
 	}
 	report := proto.Ask{Kind: extension.AskSessionKeys, ID: int64(from)}
-	if s.peers.Has(from, extension.SessionKeys) {
+	if s.peers.Has(from, proto.ExtSessionKeys) {
 		report.Value = 1
 	}
 	if s.leader != nil {
 		s.handleReport(report)
-	} else if s.peers.Has(s.leaderID, extension.SessionKeys) {
+	} else if s.peers.Has(s.leaderID, proto.ExtSessionKeys) {
 		s.learner.Send(extension.AskPacket(report))
 	}
 }

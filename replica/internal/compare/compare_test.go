@@ -86,11 +86,11 @@ func TestJoiningLearnerLeavesAtOnceOnlyIfAQuorumSharesTheTree(t *testing.T) {
 	k := Check{Subject: Tree}
 	k.Begin(true)
 	assert.False(t, k.RecordOwnReport(other, 0), "no quorum is known")
-	assert.False(t, k.RecordOwnReport(other, extension.TreeShared),
+	assert.False(t, k.RecordOwnReport(other, proto.ExtTreeShared),
 		"the leader may have gone wrong")
 	k.Begin(true)
-	assert.True(t, k.RecordOwnReport(other, extension.TreeShared), "first comparison")
-	assert.True(t, k.WantsSnapshot(extension.TreeShared), "wants a snapshot")
+	assert.True(t, k.RecordOwnReport(other, proto.ExtTreeShared), "first comparison")
+	assert.True(t, k.WantsSnapshot(proto.ExtTreeShared), "wants a snapshot")
 	assert.False(t, k.WantsSnapshot(proto.ExtKeysShared), "wants that of any leader")
 }
 

@@ -38,8 +38,8 @@ var subjects = [Subjects]struct {
 	},
 	Tree: {
 		compares:  proto.ExtCompareTree,
-		shared:    extension.TreeShared,
-		differs:   extension.TreeDiffers,
+		shared:    proto.ExtTreeShared,
+		differs:   proto.ExtTreeDiffers,
 		askOffset: extension.AskTreeOffset,
 		errWrong:  errors.New("the tree of this server differs from that of a quorum"),
 	},

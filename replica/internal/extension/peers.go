@@ -23,7 +23,7 @@ type Peer struct {
 	Extensions   proto.Extensions
 	MaxBuffer    int32       // its jute.maxbuffer in bytes, or 0 if it has not reported one
 	Observer     bool        // the server connected as an observer
-	CurrentEpoch proto.Epoch // its current epoch if it announced [HasData], and otherwise 0
+	CurrentEpoch proto.Epoch // its current epoch if it announced [proto.ExtHasData], or else 0
 }
 
 // NewPeers returns the Peers of a server with the given features, before any link is open.
@@ -46,7 +46,7 @@ func (ps *Peers) Record(from proto.ServerID, p *proto.QuorumPacket) {
 		MaxBuffer:  proto.PacketMaxBuffer(p),
 		Observer:   p.Type == proto.PacketObserverInfo,
 	}
-	if peer.Extensions&HasData != 0 {
+	if peer.Extensions&proto.ExtHasData != 0 {
 		entered, _ := proto.DecodeInt32(p.Data[len(p.Data)-4:])
 		peer.CurrentEpoch = proto.Epoch(entered)
 	}

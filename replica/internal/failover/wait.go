@@ -29,7 +29,7 @@ import (
 //     If too many voters were already down for an election, the connections stay open.
 //
 // The leader waits only if it forms a quorum with the followers that still have a link. Only
-// followers with extension.LeavesIsolatedLeader count, because the others would not leave a leader
+// followers with proto.ExtLeavesIsolatedLeader count, because the others would not leave a leader
 // that cannot hear them. It never waits if it is shutting down, or has readonlymode.enabled=true.
 
 // reachesQuorum reports whether the sender of h can reach a quorum of voters without the excluded

@@ -124,7 +124,7 @@ var recoveryBugs = []testedBugs{
 	),
 	foundBy("replica", "TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders",
 		bug("EveryLeaderRecords", "a follower relies on a record that its leader does not keep",
-			always("replica/holders.go", `h.peers.Has(h.leaderID, extension.RecordsLearners)`)),
+			always("replica/holders.go", `h.peers.Has(h.leaderID, proto.ExtRecordsLearners)`)),
 	),
 	foundBy("server", "TestNewLearnerWaitsForTheLeadersRecord",
 		bug("SyncBeforeRecord", "a learner gets the history before its leader has recorded that",
