@@ -73,7 +73,7 @@ type Election struct {
 	successor successor
 
 	peers    Peers
-	obstacle Obstacle         // why this server is no candidate
+	obstacle StandBackReason  // why this server is no candidate
 	ended    proto.Leadership // the last one that is known to be over
 
 	interval   proto.Millis // between two rounds of notifications
@@ -436,7 +436,7 @@ func (e *Election) setRole(v Vote) {
 		e.state = proto.Observing
 	}
 	e.vote, e.finalizeAt, e.hadElection = v, 0, true
-	e.successor.deadline, e.obstacle = 0, Obstacle{}
+	e.successor.deadline, e.obstacle = 0, StandBackReason{}
 	e.peers.elected(v.Leader, e.voters.IDs())
 	e.answers.clear()
 }

@@ -95,8 +95,8 @@ func TestWhenAVoterStandsBack(t *testing.T) {
 		s.hear(2, c.report, c.cannotReach...)
 		s.hear(3, proto.Report{Abstains: true})
 		list := (&scriptRunner{T: t}).list
-		assert.Equal(t, list(c.unreachable), s.Obstacle().Unreachable.IDs(), c.name+": unreachable")
-		assert.Equal(t, list(c.ahead), s.Obstacle().Ahead.IDs(), c.name+": ahead")
+		assert.Equal(t, list(c.unreachable), s.StandBackReason().Unreachable.IDs(), c.name+": unreachable")
+		assert.Equal(t, list(c.ahead), s.StandBackReason().Ahead.IDs(), c.name+": ahead")
 		assert.Equal(t, c.unreachable == "", s.Vote().Leader == 1, c.name+": is a candidate")
 	}
 }
@@ -125,11 +125,11 @@ func TestOnlyVotersInAnElectionStandBack(t *testing.T) {
 		beat(s.Peers(), 2, proto.Report{Abstains: true})
 		beat(s.Peers(), 3, proto.Report{Abstains: true})
 		s.Start(1, c.zxid, 2)
-		assert.Equal(t, c.want, s.Obstacle().Exists(), c.name)
+		assert.Equal(t, c.want, s.StandBackReason().Exists(), c.name)
 		s.Designate(2, ownZxid)
-		assert.False(t, s.Obstacle().Exists(), c.name+" with a role")
+		assert.False(t, s.StandBackReason().Exists(), c.name+" with a role")
 		s.ApplyHeartbeats(1)
-		assert.False(t, s.Obstacle().Exists(), c.name+" with a role, later")
+		assert.False(t, s.StandBackReason().Exists(), c.name+" with a role, later")
 		assert.EqualValues(t, 2, s.Vote().Leader, c.name+" keeps its leader")
 	}
 }
@@ -385,12 +385,12 @@ func TestWhoGetsHeartbeats(t *testing.T) {
 	s.SendHeartbeats(proto.Report{}, nil)
 	assert.Equal(t, ids{2}, s.receivers(), "receivers when all are silent")
 	for id, want := range map[proto.ServerID]bool{1: false, 2: true, 4: true, 6: false} {
-		assert.Equal(t, want, s.Peers().Silent(id), "remembers only the silence of members")
+		assert.Equal(t, want, s.Peers().IsUnresponsive(id), "remembers only the silence of members")
 	}
 	s.SetConfigs(1, s.Committed(), members(t, ids{1, 2, 7}, nil, "version=9"))
 	s.silence(7)
 	s.SendHeartbeats(proto.Report{}, nil)
-	assert.True(t, s.Peers().Silent(7), "a proposed voter is silent")
+	assert.True(t, s.Peers().IsUnresponsive(7), "a proposed voter is silent")
 
 	s = newServer(t, ids{2, 3}, ids{1, 4}, "")
 	s.hear(4, proto.Report{})

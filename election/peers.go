@@ -256,8 +256,8 @@ func (ps *Peers) ConnectLimit(id proto.ServerID) proto.Millis {
 
 func (ps *Peers) isSilent(p *peer) bool { return !p.plain && ps.clock-p.heardAt >= ps.limit(p) }
 
-// Silent reports whether a peer should have been heard, and was not.
-func (ps *Peers) Silent(id proto.ServerID) bool {
+// IsUnresponsive reports whether a peer should have been heard, and was not.
+func (ps *Peers) IsUnresponsive(id proto.ServerID) bool {
 	p := ps.get(id)
 	return p != nil && ps.isSilent(p)
 }

@@ -50,8 +50,8 @@ func (e *Election) Ended() proto.Leadership { return e.ended }
 // still report that they follow it.
 func (e *Election) SetEnded(l proto.Leadership) { e.ended = l }
 
-// Obstacle is why a voter stands back. Its zero value means that it is a candidate.
-type Obstacle struct {
+// StandBackReason is why a voter stands back. Its zero value means that it is a candidate.
+type StandBackReason struct {
 	// Unreachable are the voters that do not vote, or that it does not reach in both directions.
 	Unreachable quorum.Set
 	// Ahead are the voters that have a newer history, and stand back themselves or have weight 0.
@@ -59,16 +59,16 @@ type Obstacle struct {
 }
 
 // Exists reports whether the server stands back.
-func (o *Obstacle) Exists() bool { return o.Unreachable.Len()+o.Ahead.Len() > 0 }
+func (o *StandBackReason) Exists() bool { return o.Unreachable.Len()+o.Ahead.Len() > 0 }
 
-// Obstacle returns why this server stands back in the current election.
-func (e *Election) Obstacle() *Obstacle { return &e.obstacle }
+// StandBackReason returns why this server stands back in the current election.
+func (e *Election) StandBackReason() *StandBackReason { return &e.obstacle }
 
 // findObstacle decides whether this server stands back. One that has just started and hears nobody
 // remains a candidate, because the others may be about to start too.
-func (e *Election) findObstacle() (o Obstacle) {
+func (e *Election) findObstacle() (o StandBackReason) {
 	if !e.peers.enabled || e.state != proto.Looking || !e.hasData() || !e.voters.Has(e.id) {
-		return Obstacle{}
+		return StandBackReason{}
 	}
 	followers, hearsSomeone := quorum.NewSet(e.id), false
 	for _, id := range e.voters.IDs() {
@@ -88,7 +88,7 @@ func (e *Election) findObstacle() (o Obstacle) {
 	}
 	isFirst := !hearsSomeone && !e.hadElection
 	if isFirst || e.oracle.HasQuorum(e.verifier, followers) {
-		return Obstacle{}
+		return StandBackReason{}
 	}
 	return o
 }
@@ -106,7 +106,7 @@ func (e *Election) isOlderThan(epoch proto.Epoch, zxid proto.Zxid) bool {
 // isAbsent reports whether a peer is silent, or says that it does not vote.
 func (e *Election) isAbsent(id proto.ServerID) bool {
 	h := e.peers.Last(id)
-	return e.peers.Silent(id) || (h != nil && h.Abstains)
+	return e.peers.IsUnresponsive(id) || (h != nil && h.Abstains)
 }
 
 // isNoCandidate reports whether heartbeats show that a peer is no candidate.
@@ -169,7 +169,7 @@ func (e *Election) findEnded() {
 	}
 	for _, id := range e.voters.IDs() {
 		h := e.peers.Last(id)
-		if h != nil && h.Serving && e.QuorumCannotReach(h.Leader, e.peers.Silent(h.Leader)) {
+		if h != nil && h.Serving && e.QuorumCannotReach(h.Leader, e.peers.IsUnresponsive(h.Leader)) {
 			e.ended = proto.Leadership{Leader: h.Leader, Epoch: h.Epoch}
 		}
 	}

@@ -27,7 +27,7 @@ func TestPausesDoNotCountAgainstPeers(t *testing.T) {
 	beat(ps, 2, proto.Report{})
 	ps.advance(60_000)
 	assert.Equal(t, 1+maxStep, ps.Clock(), "clock after a pause")
-	assert.False(t, ps.Silent(2), "silent after a pause")
+	assert.False(t, ps.IsUnresponsive(2), "silent after a pause")
 	assert.Equal(t, 60_000+minSilence-maxStep, ps.NextSilence(), "next silence")
 	ps.advance(59_000)
 	ps.advance(60_010)
@@ -42,23 +42,23 @@ func TestPeerBecomesSilentAtItsLimit(t *testing.T) {
 	ps.Heard(3)
 	ps.Heard(4)
 	assert.Equal(t, 2, ps.Len(), "known peers")
-	assert.False(t, ps.Silent(2), "silent before the limit")
+	assert.False(t, ps.IsUnresponsive(2), "silent before the limit")
 	assert.False(t, ps.Unreachable(2), "unreachable before the limit")
 	assert.EqualValues(t, 7, ps.Last(2).Epoch, "epoch of the last heartbeat")
 	listen(ps, 1)
-	assert.True(t, ps.Silent(2), "silent at the limit")
+	assert.True(t, ps.IsUnresponsive(2), "silent at the limit")
 	assert.True(t, ps.Unreachable(2), "unreachable at the limit")
-	assert.False(t, ps.Silent(3), "silent after another packet")
+	assert.False(t, ps.IsUnresponsive(3), "silent after another packet")
 	assert.Nil(t, ps.Last(3), "old heartbeat of a peer that is heard")
 	ps.Announced(2, true)
-	assert.False(t, ps.Silent(2), "silent after a notification")
+	assert.False(t, ps.IsUnresponsive(2), "silent after a notification")
 }
 
 func TestUnknownPeer(t *testing.T) {
 	ps := newPeers()
 	listen(ps, 2*minSilence)
 	ps.Failed(2)
-	assert.False(t, ps.Silent(2), "silent")
+	assert.False(t, ps.IsUnresponsive(2), "silent")
 	assert.False(t, ps.Plain(2), "plain")
 	assert.False(t, ps.Unreachable(2), "unreachable")
 	assert.Equal(t, minSilence, ps.Limit(2), "limit")
@@ -78,7 +78,7 @@ func TestPeerWithoutHeartbeatsIsNeverSilent(t *testing.T) {
 	assert.Zero(t, ps.ConnectLimit(2), "limit for connecting")
 	assert.Zero(t, ps.NextSilence(), "next silence")
 	listen(ps, 2*minSilence)
-	assert.False(t, ps.Silent(2), "silent")
+	assert.False(t, ps.IsUnresponsive(2), "silent")
 	beat(ps, 2, proto.Report{})
 	assert.False(t, ps.Plain(2), "plain after a heartbeat")
 }
@@ -87,7 +87,7 @@ func TestAnnouncementsNeedHeartbeatsHere(t *testing.T) {
 	ps := &Peers{clock: 1}
 	ps.Announced(2, true)
 	listen(ps, 2*minSilence)
-	assert.False(t, ps.Silent(2), "silent")
+	assert.False(t, ps.IsUnresponsive(2), "silent")
 }
 
 func TestNextSilenceIsTheEarliest(t *testing.T) {
@@ -133,7 +133,7 @@ func TestLimitFollowsTheDelays(t *testing.T) {
 		assert.Equal(t, c.repeated, ps.Recv(2, &h), c.name+": repetition")
 		assert.Equal(t, c.want, ps.Limit(2), c.name+": limit")
 		assert.Equal(t, 3*c.want, ps.LinkLimit(2), c.name+": limit of the link")
-		assert.False(t, ps.Silent(2), c.name+": silent")
+		assert.False(t, ps.IsUnresponsive(2), c.name+": silent")
 	}
 }
 
@@ -169,9 +169,9 @@ func TestLimitIsAtLeastMinSilence(t *testing.T) {
 		assert.Equal(t, want, ps.Limit(9), "limit of an unknown server")
 		beat(ps, 2, proto.Report{})
 		listen(ps, want-1)
-		assert.False(t, ps.Silent(2), "silent before the limit")
+		assert.False(t, ps.IsUnresponsive(2), "silent before the limit")
 		listen(ps, 1)
-		assert.True(t, ps.Silent(2), "silent at the limit")
+		assert.True(t, ps.IsUnresponsive(2), "silent at the limit")
 	}
 }
 

@@ -42,7 +42,7 @@ func (p zabProtocol) Boot(s *Server) Node {
 	n.snapshotSent = func(to proto.ServerID) {
 		n.step(func() {
 			if n.leader != nil {
-				n.leader.Sent(to)
+				n.leader.BatchSent(to)
 			}
 		})
 	}
@@ -78,7 +78,7 @@ type zabDisk struct {
 	log               []zab.Txn // transactions after the snapshot, and some from before it
 	config            *quorum.Config
 	lastSeen          *quorum.Config // only of a zebuNode, like the next field
-	voting            replica.Voting
+	voting            replica.VotingRecord
 }
 
 // lastZxid returns the zxid that the server reports in elections.

@@ -46,7 +46,7 @@ func (n *zabNode) handleRole() bool {
 	n.handleConfirmed(r.Confirmed)
 	if len(r.Queries) > 0 {
 		for _, q := range slices.Clone(r.Queries) {
-			n.leader.LogAnswer(q, n.disk.queryLog(q))
+			n.leader.LogQueryResult(q, n.disk.queryLog(q))
 		}
 	}
 	if r.Ended != nil {
@@ -188,9 +188,9 @@ func (n *zabNode) handleLogSynced() {
 func (n *zabNode) handleWritten(k zab.WriteKind) {
 	switch {
 	case n.leader != nil:
-		n.leader.Wrote(k)
+		n.leader.DiskWriteDone(k)
 	case n.learner != nil:
-		n.learner.Wrote(k)
+		n.learner.DiskWriteDone(k)
 	}
 }
 

@@ -70,9 +70,9 @@ func (n *zebuNode) wrote(w zab.Write) {
 		n.history = n.disk.history()
 		n.m.CannotTruncate()
 	case w.Kind == zab.Truncate && !n.r.SurvivesTruncation(w.Zxid):
-		n.m.Wrote(n.readDisk())
+		n.m.DiskWriteDone(n.readDisk())
 	default:
-		n.m.Wrote(nil)
+		n.m.DiskWriteDone(nil)
 	}
 }
 
@@ -112,7 +112,7 @@ func (n zebuIO) CloseLink(d zab.Drop) error {
 }
 
 func (n zebuIO) QueryLog(q zab.LogQuery) error {
-	n.s.after(0, func() { n.step(func() { n.m.LogAnswer(q, n.disk.queryLog(q)) }) })
+	n.s.after(0, func() { n.step(func() { n.m.LogQueryResult(q, n.disk.queryLog(q)) }) })
 	return nil
 }
 

@@ -90,9 +90,9 @@ func cost(request Message) int64 {
 	return 0
 }
 
-// Adds reports whether a request may add to the size. Such a request is refused when there is no
+// GrowsDatabase reports whether a request may add to the size. Such a request is refused when there is no
 // space.
-func Adds(request Message) bool { return cost(request) > 0 }
+func GrowsDatabase(request Message) bool { return cost(request) > 0 }
 
 func costOf(ops []*pb.RequestOp) (sum int64) {
 	for _, op := range ops {

@@ -18,7 +18,7 @@ func TestBatchHasLastVersionOfARole(t *testing.T) {
 		if n, bytes := s.BatchSize(); n != 1 || bytes != 102 {
 			t.Errorf("got %d operations of %d bytes, want 1 of 102", n, bytes)
 		}
-		if op := s.Take().Ops[0]; op.Delete || len(op.Value) != 100 {
+		if op := s.TakeBatch().Ops[0]; op.Delete || len(op.Value) != 100 {
 			t.Errorf("got %+v, want a value of 100 bytes", op)
 		}
 	}

@@ -121,8 +121,8 @@ func shareOf(eventsLeft int) int { return max(minRoundEvents, eventsLeft/2) }
 
 func (h *Hub) lacksRoom(w *watcher) bool { return w.needs > shareOf(h.maxEvents) }
 
-// StreamsWithoutRoom returns the streams with a watch that waits because of [Hub.LimitEvents].
-func (h *Hub) StreamsWithoutRoom() map[StreamID]bool {
+// StreamsOverLimit returns the streams with a watch that waits because of [Hub.LimitEvents].
+func (h *Hub) StreamsOverLimit() map[StreamID]bool {
 	streams := map[StreamID]bool{}
 	for _, w := range h.lagging {
 		if !w.removed && h.lacksRoom(w) {

@@ -275,9 +275,9 @@ func TestWatchesShareTheEventsOfARound(t *testing.T) {
 			require.NoError(t, round.Read(view))
 			view.Close()
 			out = must.Get(hub.FinishCatchUp(round, s.Store))(t)
-			assert.Empty(t, hub.StreamsWithoutRoom(), "the next round has room for the others")
+			assert.Empty(t, hub.StreamsOverLimit(), "the next round has room for the others")
 			hub.LimitEvents(0)
-			assert.Len(t, hub.StreamsWithoutRoom(), 2)
+			assert.Len(t, hub.StreamsOverLimit(), 2)
 		}
 		assert.Len(t, out, 2, "recent: %t", isRecent)
 	}

@@ -104,7 +104,7 @@ func TestPutAfterDeleteFromKey(t *testing.T) {
 	m.apply(&pb.CompactionRequest{Revision: 3})
 	for m.store.CompactStep(1) {
 	}
-	batch := m.store.Take()
+	batch := m.store.TakeBatch()
 	m.mem.Commit(batch)
 	s, err := Open(m.mem, Options{})
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ func TestHashDependsOnlyOnTheHistory(t *testing.T) {
 		}
 		require.Equal(t, "[852b1fb7 3e328516 1f66f012 33018989]", fmt.Sprintf("%08x", got), when)
 	}
-	batch := s.Take()
+	batch := s.TakeBatch()
 	for i := range batch.Ops {
 		check(fmt.Sprint(i, " records stored"))
 		s.mem.Commit(&Batch{Ops: batch.Ops[i : i+1]})

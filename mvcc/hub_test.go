@@ -110,12 +110,12 @@ func (m *watchModel) write() {
 }
 
 func (m *watchModel) persist() {
-	if b := m.store.Take(); b != nil {
+	if b := m.store.TakeBatch(); b != nil {
 		m.uncommitted = append(m.uncommitted, b)
 	}
 	for len(m.uncommitted) > 0 && m.g.IntN(3) == 0 {
 		m.mem.Commit(m.uncommitted[0])
-		m.store.Stored(m.uncommitted[0])
+		m.store.BatchCommitted(m.uncommitted[0])
 		m.uncommitted = m.uncommitted[1:]
 	}
 }
@@ -396,9 +396,9 @@ func TestWatchLongHistory(t *testing.T) {
 	for i := range 3*maxRoundRevisions + 10 {
 		m.apply(&pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, i)})
 	}
-	b := m.store.Take()
+	b := m.store.TakeBatch()
 	m.mem.Commit(b)
-	m.store.Stored(b)
+	m.store.BatchCommitted(b)
 	d := m.hub.Create(1, &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 2})
 	require.Zero(t, d.Watch)
 	require.Equal(t, m.store.Revision(), d.Revision)

@@ -41,7 +41,7 @@ func storeWithKeys(t testing.TB, n int, lease int64) *Store {
 	mustApply(t, s, &pb.LeaseGrantRequest{ID: 7, TTL: 60})
 	for i := range n {
 		mustApply(t, s, put(hugeKey(i), "value", lease))
-		s.Stored(s.Take())
+		s.BatchCommitted(s.TakeBatch())
 	}
 	return s
 }
@@ -297,7 +297,7 @@ func BenchmarkHugeDeletion(b *testing.B) {
 				s := storeWithKeys(b, keys, d.lease)
 				b.StartTimer()
 				mustApply(b, s, d.request)
-				s.Stored(s.Take())
+				s.BatchCommitted(s.TakeBatch())
 			}
 			b.ReportMetric(float64(b.Elapsed())/float64(b.N*keys), "ns/key")
 		})

@@ -28,7 +28,7 @@ func sampleImage(t testing.TB) ([]byte, *Store) {
 		_, err = s.Apply(z, b)
 		require.NoError(t, err)
 	}
-	mem.Commit(s.Take())
+	mem.Commit(s.TakeBatch())
 	var image bytes.Buffer
 	require.NoError(t, WriteImage(&image, mem.View()))
 	return image.Bytes(), s
@@ -132,7 +132,7 @@ func TestImageOmitsABatchThatIsCommittedInPart(t *testing.T) {
 	var want, got bytes.Buffer
 	require.NoError(t, WriteImage(&want, s.mem.View()))
 	s.do(put("later", "", 0), nil)
-	s.mem.Commit(&Batch{Ops: s.Take().Ops[:1]})
+	s.mem.Commit(&Batch{Ops: s.TakeBatch().Ops[:1]})
 	require.NoError(t, WriteImage(&got, s.mem.View()))
 	assert.Equal(t, want.Bytes(), got.Bytes())
 }

@@ -24,8 +24,8 @@ func (s *Store) setPending(events []*mvccpb.Event) {
 	s.pending = append(s.pending[:s.meta.Revision-s.stored], events)
 }
 
-// Stored reports that a batch is committed. Views taken from now on must contain it.
-func (s *Store) Stored(b *Batch) {
+// BatchCommitted reports that a batch is committed. Views taken from now on must contain it.
+func (s *Store) BatchCommitted(b *Batch) {
 	if n := b.Meta.Revision - s.stored; n > 0 {
 		clear(s.pending[:n])
 		s.pending, s.stored = s.pending[n:], b.Meta.Revision

@@ -19,7 +19,7 @@ const unknownRank = math.MinInt64
 // isRanked reports whether fields of the index decide which keys a request omits. A request for
 // several keys without values is cheaper with [Read.selectKeys].
 func isRanked(r *pb.RangeRequest) bool {
-	omits := filtered(r) || (r.Limit > 0 && !InParts(r))
+	omits := filtered(r) || (r.Limit > 0 && !CanStream(r))
 	return omits && r.SortTarget != pb.RangeRequest_VALUE && (!r.KeysOnly || r.Limit == 1)
 }
 

@@ -96,7 +96,7 @@ func FuzzApply(f *testing.F) {
 			}
 		}
 		size := s.Size()
-		if batch := s.Take(); batch != nil {
+		if batch := s.TakeBatch(); batch != nil {
 			mem.Commit(batch)
 		}
 		again, err := Open(mem, Options{})

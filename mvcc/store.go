@@ -118,14 +118,14 @@ func (s *Store) Empty() bool {
 func (s *Store) Size() int64 { return s.size }
 
 // Advance records that all transactions up to z have been handled, and that the new ones were not
-// for the etcd key space. The storage gets the zxid with the next batch, or with [Store.ForceTake].
+// for the etcd key space. The storage gets the zxid with the next batch, or with [Store.ForceTakeBatch].
 func (s *Store) Advance(z proto.Zxid) {
 	if z > s.meta.Applied {
 		s.meta.Applied = z
 	}
 }
 
-// BatchSize returns the number of writes since the last Take, and the size of their keys and
+// BatchSize returns the number of writes since the last TakeBatch, and the size of their keys and
 // values.
 func (s *Store) BatchSize() (n, bytes int) {
 	n, bytes = len(s.batch.Ops), s.batch.Bytes
@@ -135,11 +135,11 @@ func (s *Store) BatchSize() (n, bytes int) {
 	return n, bytes
 }
 
-// Take returns the changes since the last call as a batch to commit, or nil if there are none. Many
-// changes are split into several batches, so the caller must call Take until it returns nil. It
-// must commit the batches in the order in which it has taken them. Until [Store.Stored] is called,
+// TakeBatch returns the changes since the last call as a batch to commit, or nil if there are none. Many
+// changes are split into several batches, so the caller must call TakeBatch until it returns nil. It
+// must commit the batches in the order in which it has taken them. Until [Store.BatchCommitted] is called,
 // the changes in a batch are read from memory.
-func (s *Store) Take() *Batch {
+func (s *Store) TakeBatch() *Batch {
 	if b := s.takeFullBatch(); b != nil {
 		return b
 	}
@@ -148,13 +148,13 @@ func (s *Store) Take() *Batch {
 	if s.meta == before && len(s.batch.Ops) == 0 {
 		return nil
 	}
-	return s.ForceTake()
+	return s.ForceTakeBatch()
 }
 
-// ForceTake is like Take, but returns a batch even if only the zxid has changed. It is called
+// ForceTakeBatch is like TakeBatch, but returns a batch even if only the zxid has changed. It is called
 // before logs are deleted, so that transactions that were not for the key space need not be
 // replayed.
-func (s *Store) ForceTake() *Batch {
+func (s *Store) ForceTakeBatch() *Batch {
 	if b := s.takeFullBatch(); b != nil {
 		return b
 	}

@@ -44,9 +44,9 @@ func (s *testStore) open() {
 
 // store commits all batches.
 func (s *testStore) store() {
-	for b := s.Take(); b != nil; b = s.Take() {
+	for b := s.TakeBatch(); b != nil; b = s.TakeBatch() {
 		s.mem.Commit(b)
-		s.Stored(b)
+		s.BatchCommitted(b)
 	}
 }
 
@@ -75,17 +75,17 @@ func TestReopen(t *testing.T) {
 	require.Equal(t, "2", string(want.Kvs[0].Value))
 	s.store()
 	s.Advance(100)
-	assert.Nil(t, s.Take(), "a batch for the zxid alone")
-	b := s.ForceTake()
+	assert.Nil(t, s.TakeBatch(), "a batch for the zxid alone")
+	b := s.ForceTakeBatch()
 	s.mem.Commit(b)
-	s.Stored(b)
-	assert.Nil(t, s.ForceTake(), "a batch for nothing")
+	s.BatchCommitted(b)
+	assert.Nil(t, s.ForceTakeBatch(), "a batch for nothing")
 	s.open()
 	got, err := s.Range(&pb.RangeRequest{Key: []byte("a")})
 	require.NoError(t, err)
 	require.Equal(t, want.String(), got.String())
 	require.EqualValues(t, 100, s.Applied())
-	assert.Nil(t, s.Take(), "something to commit although nothing happened")
+	assert.Nil(t, s.TakeBatch(), "something to commit although nothing happened")
 }
 
 // TestOpenCorrupt removes each record in turn from the storage. Open must notice that, unless a
@@ -148,7 +148,7 @@ func TestParts(t *testing.T) {
 	} {
 		want, err := s.Range(r)
 		require.NoError(t, err)
-		require.True(t, InParts(r), "want %v to be read in parts", r)
+		require.True(t, CanStream(r), "want %v to be read in parts", r)
 		read, err := s.StartRange(r)
 		require.NoError(t, err)
 		s.do(put("020", "other", 0), nil)
@@ -168,7 +168,7 @@ func TestParts(t *testing.T) {
 			t.Errorf("%v: in parts %v, at once %v", r, got, want)
 		}
 	}
-	if InParts(&pb.RangeRequest{SortTarget: pb.RangeRequest_MOD}) || InParts(&pb.RangeRequest{MinModRevision: 1}) || InParts(&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND}) {
+	if CanStream(&pb.RangeRequest{SortTarget: pb.RangeRequest_MOD}) || CanStream(&pb.RangeRequest{MinModRevision: 1}) || CanStream(&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND}) {
 		t.Error("in parts although sorted or filtered")
 	}
 }
@@ -230,11 +230,11 @@ func TestCompactLarge(t *testing.T) {
 	before := s.state()
 	steps := 0
 	for s.CompactStep(1 << 20) {
-		b := s.Take()
+		b := s.TakeBatch()
 		require.NotNil(t, b, "step %d", steps)
 		require.LessOrEqual(t, len(b.Ops), maxCompactDeletes+1, "step %d", steps)
 		s.mem.Commit(b)
-		s.Stored(b)
+		s.BatchCommitted(b)
 		steps++
 		if after := s.state(); after != before {
 			t.Fatalf("step %d: %s, and before %s", steps, after, before)
@@ -281,11 +281,11 @@ func TestBatchesAreBounded(t *testing.T) {
 			got, bytes, n, n*leaseRecordLen)
 	}
 	leases := 0
-	for b := s.Take(); b != nil; b = s.Take() {
+	for b := s.TakeBatch(); b != nil; b = s.TakeBatch() {
 		assert.LessOrEqual(t, len(b.Ops), maxAtomicOps+1)
 		leases += len(b.Ops) - 1
 		s.mem.Commit(b)
-		s.Stored(b)
+		s.BatchCommitted(b)
 		other, err := Open(s.mem.Copy(), Options{})
 		require.NoError(t, err)
 		require.Equal(t, leases, other.NumLeases())
@@ -529,7 +529,7 @@ func TestForceTakeSkipsNoBatch(t *testing.T) {
 	for i := range int64(maxAtomicOps + 1) {
 		s.do(&pb.LeaseGrantRequest{ID: i + 1, TTL: 10}, nil)
 	}
-	for b := s.ForceTake(); b != nil; b = s.ForceTake() {
+	for b := s.ForceTakeBatch(); b != nil; b = s.ForceTakeBatch() {
 		s.mem.Commit(b)
 	}
 	s.open()

@@ -22,8 +22,8 @@ func TestAnswerIsOnlyForTheLinkThatAsked(t *testing.T) {
 		m := NewMember(MemberOptions{ID: 1, Committed: config}, etcdFixture(t, mvcc.Options{}).r, Disk{Log: log})
 		m.leader = &leaderRole{}
 		m.leader.Leader = zab.NewLeader(zab.LeaderOptions{ID: 1, Committed: config, Log: log, Timing: timing}, 1)
-		m.leader.Wrote(zab.AcceptEpoch)
-		m.leader.Wrote(zab.EnterEpoch)
+		m.leader.DiskWriteDone(zab.AcceptEpoch)
+		m.leader.DiskWriteDone(zab.EnterEpoch)
 		connectObserver(m, 2)
 		ask := proto.Ask{Kind: int32(ClientURLs), ID: 1}
 		packet := proto.QuorumPacket{Type: proto.PacketAsk, Data: ask.Append(nil)}

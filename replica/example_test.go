@@ -145,7 +145,7 @@ func (s *server) Write(writes []zab.Write) error {
 				m.Synced(w.Txn.Zxid)
 				return
 			}
-			m.Wrote(nil)
+			m.DiskWriteDone(nil)
 		})
 	}
 	return nil

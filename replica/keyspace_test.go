@@ -220,7 +220,7 @@ func TestReplayedWritesWaitUntilTheyAreConfirmed(t *testing.T) {
 	calls := []*Call{leader.put(), leader.put(), leader.put()}
 	leader.open("a")
 	f := idleFixture(t, withEtcd)
-	f.r.EtcdSeen(1)
+	f.r.SetStoredEtcdZxid(1)
 	for _, txn := range leader.log.txns {
 		require.NoError(f.t, f.r.replay(txn))
 		clear(txn)
@@ -254,11 +254,11 @@ func TestKeySpaceMustFitTheHistory(t *testing.T) {
 		z(3, 2): false,
 	} {
 		f := idleFixture(t, withEtcd)
-		f.r.EtcdSeen(seen)
+		f.r.SetStoredEtcdZxid(seen)
 		for _, zxid := range []proto.Zxid{z(1, 1), z(1, 2), z(3, 1)} {
 			require.NoError(f.t, f.r.Replay(&proto.TxnHeader{Zxid: zxid, Type: proto.OpError}, make([]byte, 4)))
 		}
-		assert.Equal(f.t, fits, f.r.EtcdFits(), "fits "+seen.String())
+		assert.Equal(f.t, fits, f.r.HistoryCoversEtcd(), "fits "+seen.String())
 	}
 }
 

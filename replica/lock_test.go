@@ -18,7 +18,7 @@ import (
 // withLock are the functions whose callers must hold the state lock for writing.
 var withLock = []string{
 	"AnswerReadyRequests", "Apply", "ApplyTail", "Connect", "Deliver", "Disconnect", "Finish",
-	"Lead", "Sweep", "Tick", "Wrote",
+	"DiskWriteDone", "Lead", "RemoveClosedWatches", "Tick",
 }
 
 // The compiler checks that only the owner of an exclusive can change the state or make output. This

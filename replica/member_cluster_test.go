@@ -419,7 +419,7 @@ func (n *node) write() {
 			if w.Kind == zab.AppendTxn {
 				n.Synced(w.Txn.Zxid)
 			} else {
-				n.Wrote(nil)
+				n.DiskWriteDone(nil)
 			}
 		})
 	}
@@ -481,7 +481,7 @@ func (o nodeIO) SendMessages(messages []zab.Message) error {
 			}
 		})
 		if m.EndsBatch {
-			n.post(func() { n.Sent(m.To) })
+			n.post(func() { n.BatchSent(m.To) })
 		}
 	}
 	return nil
@@ -501,7 +501,7 @@ func (n *node) sendSnapshot(to *node, z proto.Zxid) func() {
 		memory := e.stores[n.r.Etcd()]
 		for _, b := range s.Batches {
 			memory.Commit(b)
-			n.r.Etcd().Stored(b)
+			n.r.Etcd().BatchCommitted(b)
 		}
 		loader.Etcd = e.open(memory.Copy())
 		for _, txn := range s.Tail {
@@ -561,7 +561,7 @@ func (o nodeIO) Deliver() (err error) {
 }
 
 func (o nodeIO) QueryLog(q zab.LogQuery) error {
-	o.n.post(func() { o.n.LogAnswer(q, zab.LogAnswer{}) }) // the log has been purged
+	o.n.post(func() { o.n.LogQueryResult(q, zab.LogAnswer{}) }) // the log has been purged
 	return nil
 }
 

@@ -28,7 +28,7 @@ func TestFirstStartWaitsForEveryVoter(t *testing.T) {
 	e.pass(tickTime)
 	for _, n := range e.nodes {
 		assert.Empty(t, n.MissingConsent())
-		assert.Equal(t, `[{"voters":[1,2,3]}]`, n.Voting().Lineage)
+		assert.Equal(t, `[{"voters":[1,2,3]}]`, n.VotingRecord().Lineage)
 		assert.Contains(t, n.r.EnsembleID(), "from")
 		assert.Equal(t, follower.r.EnsembleID(), n.r.EnsembleID())
 	}
@@ -36,10 +36,10 @@ func TestFirstStartWaitsForEveryVoter(t *testing.T) {
 
 func TestDynamicMembersKeepNoLineage(t *testing.T) {
 	e := servingCluster(t, "vvv", restarted, func(o *nodeOptions) {
-		o.disk.Voting.Lineage = `[{"voters":[1,2]}]`
+		o.disk.VotingRecord.Lineage = `[{"voters":[1,2]}]`
 	})
 	for _, n := range e.nodes {
-		assert.Empty(t, n.Voting().Lineage)
+		assert.Empty(t, n.VotingRecord().Lineage)
 	}
 }
 
@@ -52,7 +52,7 @@ type lineageAtWrite struct {
 func (o lineageAtWrite) Write(writes []zab.Write) error {
 	for _, w := range writes {
 		if w.Kind != zab.AcceptEpoch && *o.seen == "" {
-			*o.seen = fmt.Sprint(w.Kind == zab.EnterEpoch, " ", o.n.Voting().Lineage)
+			*o.seen = fmt.Sprint(w.Kind == zab.EnterEpoch, " ", o.n.VotingRecord().Lineage)
 		}
 	}
 	return o.nodeIO.Write(writes)

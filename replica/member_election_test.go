@@ -266,7 +266,7 @@ func TestMemberStandsBackIfItHearsNoQuorum(t *testing.T) {
 	e.nodes[2].frozen, e.nodes[3].frozen = true, true
 	e.await(6*tickTime, n.hasEnded)
 	e.pass(tickTime)
-	assert.True(t, n.Obstacle().Exists(), "has an obstacle")
+	assert.True(t, n.StandBackReason().Exists(), "has an obstacle")
 	assert.True(t, n.lastHeartbeat(2).StandsBack, "StandsBack")
 }
 

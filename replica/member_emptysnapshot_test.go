@@ -38,7 +38,7 @@ func electWithEmptySnapshots(t *testing.T, servers string, gap proto.Millis, hea
 		last := proto.MakeZxid(2, 0)
 		if servers[o.ID-1] == 'H' {
 			last = proto.MakeZxid(1, 2)
-			o.disk.Voting.LastVoters = replica.FormatIDs(o.Committed.Voters().IDs()...)
+			o.disk.VotingRecord.LastVoters = replica.FormatIDs(o.Committed.Voters().IDs()...)
 		}
 		o.load = func(r *replica.Replica) { loadEmptyTree(t, r, last) }
 	})

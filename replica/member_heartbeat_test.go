@@ -38,8 +38,8 @@ func TestMemberReplacesSilentLeader(t *testing.T) {
 	e.nodes[3].frozen = true
 	n := e.nodes[1]
 	e.wantAfter("leaves the leader", 500, 500, n.hasEnded)
-	assert.True(t, n.Silent(3), "Silent(3)")
-	assert.False(t, n.Silent(2), "Silent(2)")
+	assert.True(t, n.IsUnresponsive(3), "Silent(3)")
+	assert.False(t, n.IsUnresponsive(2), "Silent(2)")
 	e.wantLeader(2, 1, 2)
 	assert.Equal(t, proto.Leadership{Leader: 3, Epoch: 1}, n.lastHeartbeat(2).Ended, "Ended")
 	e.wantAfter("the observer follows", 0, 200, func() bool { return e.nodes[4].Leader() == 2 })

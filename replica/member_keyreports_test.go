@@ -66,7 +66,7 @@ func (n *node) keyVerdicts() (verdicts string) {
 	for _, id := range n.cluster.ids() {
 		states := n.sentAsks(kindKeyState, id)
 		if id == n.id {
-			states = append(states, int64(n.KeyState()))
+			states = append(states, int64(n.KeyComparison()))
 		}
 		verdicts += string("?=dw"[states[len(states)-1]])
 	}
@@ -113,7 +113,7 @@ func TestLeaderForgetsKeyReportWithItsLink(t *testing.T) {
 	e.filter, e.nodes[2].frozen = dropAll, true
 	leader.breakLink(2)
 	leader.recvKeyReports(keyReport{1, 0, 11})
-	assert.Equal(t, replica.KeysDisputed, leader.KeyState(), "KeyState")
+	assert.Equal(t, replica.KeysDisputed, leader.KeyComparison(), "key comparison")
 }
 
 func TestLeaderComparesKeysOnceInATick(t *testing.T) {
@@ -182,10 +182,10 @@ func TestDisputeEndsOnlyAfterEarlierProposals(t *testing.T) {
 	e.nodes[1].diskHangs, e.nodes[2].diskHangs = true, true
 	leader.put()
 	leader.recvKeyReports(keyReport{1, 0, 11}, keyReport{2, 0, 12}, keyReport{1, 0, 0})
-	assert.Equal(t, replica.KeysDisputed, leader.KeyState(), "before the commit")
+	assert.Equal(t, replica.KeysDisputed, leader.KeyComparison(), "before the commit")
 	e.nodes[1].repairDisk()
 	leader.recvKeyReports(keyReport{1, 0, 0})
-	assert.Equal(t, replica.KeysEqual, leader.KeyState(), "after it")
+	assert.Equal(t, replica.KeysEqual, leader.KeyComparison(), "after it")
 }
 
 func TestMemberInDoubtTakesOnlyKeysThatItHasAlready(t *testing.T) {
@@ -202,6 +202,6 @@ func TestMemberInDoubtTakesOnlyKeysThatItHasAlready(t *testing.T) {
 		n.recvAsk(3, proto.Ask{Kind: kindKeyState, Value: int64(replica.KeysDisputed)})
 		n.breakLink(3)
 		assert.Equal(t, differs, n.RefusesKeys(), "RefusesKeys")
-		assert.Equal(t, differs, n.KeyState().Differs(), "is in doubt")
+		assert.Equal(t, differs, n.KeyComparison().Differs(), "is in doubt")
 	}
 }

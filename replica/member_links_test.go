@@ -261,10 +261,10 @@ func (e *cluster) spoil(apart bool, ids ...proto.ServerID) {
 	e.filter = nil
 }
 
-func (e *cluster) wantKeys(want replica.KeyState, ids ...proto.ServerID) {
+func (e *cluster) wantKeys(want replica.ComparisonResult, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
-		assert.Equal(e.t, want, e.nodes[id].KeyState(), fmt.Sprint("KeyState of server ", id))
+		assert.Equal(e.t, want, e.nodes[id].KeyComparison(), fmt.Sprint("key comparison of server ", id))
 	}
 }
 
@@ -326,7 +326,7 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 func TestMemberHoldsCallsUntilItsKeysAreChecked(t *testing.T) {
 	e := servingCluster(t, "vvv")
 	n := e.nodes[1]
-	assert.Equal(t, replica.KeysEqual, n.KeyState(), "KeyState")
+	assert.Equal(t, replica.KeysEqual, n.KeyComparison(), "key comparison")
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		return to != 1 || p.Type != proto.PacketAsk
 	}
@@ -452,7 +452,7 @@ func TestMemberWaitsForSnapshotWhileItsDiskAdvances(t *testing.T) {
 		for range 12 {
 			e.pass(tickTime)
 			if advances {
-				n.do(n.Writing)
+				n.do(n.DiskWriteAdvanced)
 			}
 		}
 		assert.Equal(t, !advances, n.hasEnded(), "has given up")
@@ -471,6 +471,6 @@ func TestMemberTakesCommittedKeysWhileItCatchesUp(t *testing.T) {
 	leader.put()
 	e.pass(100)
 	assert.False(t, n.Serving(), "Serving")
-	assert.False(t, n.Full(), "Full")
+	assert.False(t, n.ReceiveBufferFull(), "Full")
 	assert.Equal(t, leader.r.Etcd().Revision(), n.r.Etcd().Revision(), "revision")
 }

@@ -22,7 +22,7 @@ func TestMasterSendsBacklogFromItsLogAsFarAsThatIsDurable(t *testing.T) {
 	master.diskHangs = true
 	leader.connect()
 	master.sent = nil
-	master.do(func() { master.Sent(4) })
+	master.do(func() { master.BatchSent(4) })
 	var got []string
 	for _, m := range master.sent {
 		if m.LogThrough != 0 {
@@ -105,7 +105,7 @@ func TestMemberThatJoinsAnEmptyEnsembleHasSeenNoCommit(t *testing.T) {
 	e.await(tickTime, e.add(2).Serving)
 	late := e.add(3)
 	e.await(tickTime, late.Serving)
-	assert.Equal(t, "no commit in epoch 1", late.Voting().LastVoters, "voters")
+	assert.Equal(t, "no commit in epoch 1", late.VotingRecord().LastVoters, "voters")
 	late.connect()
-	assert.Equal(t, "1 2 3", late.Voting().LastVoters, "voters after a commit")
+	assert.Equal(t, "1 2 3", late.VotingRecord().LastVoters, "voters after a commit")
 }

@@ -67,8 +67,8 @@ func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
 	const lineage = `[{"voters":[1,2]}]`
 	e := growingCluster(t, "vvvv", 1, 2)
 	e.nodes[4].wantAnswer(e.nodes[4].put(), nil)
-	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Holders: "1 2", Lineage: lineage},
-		e.nodes[1].Voting())
+	require.Equal(t, replica.VotingRecord{LastVoters: "1 2 3 4", Holders: "1 2", Lineage: lineage},
+		e.nodes[1].VotingRecord())
 
 	announceOldLines := e.filter
 	e.filter = func(from, to proto.ServerID, p *proto.QuorumPacket) bool {
@@ -81,7 +81,7 @@ func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
 	}
 	n := e.add(1)
 	e.await(60*tickTime, n.Serving)
-	require.Equal(t, replica.Voting{LastVoters: "1 2 3 4", Lineage: lineage}, n.Voting())
+	require.Equal(t, replica.VotingRecord{LastVoters: "1 2 3 4", Lineage: lineage}, n.VotingRecord())
 }
 
 // Release 0.5.0 votes for any intact half, and its ACKEPOCH ends after the epoch.

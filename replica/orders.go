@@ -23,8 +23,8 @@ type appliedAdminActions struct {
 	data string // the znode's data, from which List was decoded
 }
 
-// Orders returns the admin actions in force. The caller must hold the state lock.
-func (r *Replica) Orders() adminaction.List { return r.orders.List }
+// AdminActions returns the admin actions in force. The caller must hold the state lock.
+func (r *Replica) AdminActions() adminaction.List { return r.orders.List }
 
 // isBeingTerminated reports whether an admin action to terminate session s is in force, and s has
 // not expired yet.

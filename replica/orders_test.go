@@ -83,7 +83,7 @@ func TestOrdersLastThroughElections(t *testing.T) {
 		n.wantSent("after an election", n.tryResume(s), "end")
 	}
 	assert.LessOrEqual(t, e.timeUntilExpiry(90_000), proto.Millis(40_000))
-	assert.Len(t, e.nodes[1].r.Orders().Limits, 1)
+	assert.Len(t, e.nodes[1].r.AdminActions().Limits, 1)
 }
 
 func TestFollowerThatLacksTheOrderGetsNoLeaseAndResumesNothing(t *testing.T) {
@@ -95,7 +95,7 @@ func TestFollowerThatLacksTheOrderGetsNoLeaseAndResumesNothing(t *testing.T) {
 		return to != 1 || p.Type != proto.PacketCommit
 	}
 	e.nodes[2].endSession(c.Session)
-	require.Zero(t, n.r.Orders().Len(), "the orders of server 1")
+	require.Zero(t, n.r.AdminActions().Len(), "the orders of server 1")
 	n.do(func() { n.r.Touch(c, e.now) })
 	assert.False(t, n.r.MayAnswer(c, e.now), "there is a lease")
 	n.wantSent("without the order", n.tryResume(c.Session), "end")
@@ -107,12 +107,12 @@ func TestLimitsAreReplacedLiftedAndEnd(t *testing.T) {
 	n.order(limitOf("alice", 600_000))
 	n.order(limitOf("alice", 5000))
 	n.order(limitOf("bob", 600_000))
-	require.Len(t, n.r.Orders().Limits, 2)
+	require.Len(t, n.r.AdminActions().Limits, 2)
 
 	lift := adminaction.Request{Action: adminaction.LiftLimit, Client: adminaction.Client{Identity: "bob"}}
 	assert.Empty(t, n.order(lift).Refusal)
 	assert.Equal(t, `identity "bob" has no rate limit`, n.order(lift).Refusal)
-	e.wantAfter("the end", 5000, 5000+tickTime, func() bool { return n.r.Orders().Len() == 0 })
+	e.wantAfter("the end", 5000, 5000+tickTime, func() bool { return n.r.AdminActions().Len() == 0 })
 }
 
 func TestRefusedOrders(t *testing.T) {
@@ -120,7 +120,7 @@ func TestRefusedOrders(t *testing.T) {
 	n := e.nodes[1]
 	s := n.connect().Session
 	assert.Empty(t, n.order(adminaction.Request{Action: adminaction.EndSession, Session: s, DryRun: true}).Refusal)
-	assert.Zero(t, n.r.Orders().Len(), "the orders after a dry run")
+	assert.Zero(t, n.r.AdminActions().Len(), "the orders after a dry run")
 	stale := adminaction.Request{Action: adminaction.EndSession, Session: s, Path: "/lock"}
 	assert.Contains(t, n.order(stale).Refusal, "no longer owns")
 	assert.Contains(t, n.endSession(7).Refusal, "does not exist")
@@ -131,7 +131,7 @@ func TestRefusedOrders(t *testing.T) {
 	}
 	assert.Contains(t, n.order(limitOf("alice", 600_000)).Refusal, "100 clients")
 	assert.Contains(t, n.endSession(n.connect().Session).Refusal, "100 sessions")
-	assert.Equal(t, 200, n.r.Orders().Len())
+	assert.Equal(t, 200, n.r.AdminActions().Len())
 }
 
 // rewriteAdminAsks passes the texts of the admin actions' ASK packets from a server through f.

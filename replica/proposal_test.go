@@ -101,7 +101,7 @@ func TestProposalSurvivesSnapshotWithResetNode(t *testing.T) {
 	truncateTo := func(last proto.Zxid) *Member {
 		m := start(load(z(1, 7), z(1, 9)))
 		m.trackWrites([]zab.Write{{Kind: zab.Truncate, Zxid: last}})
-		m.Wrote(load(last, last))
+		m.DiskWriteDone(load(last, last))
 		return m
 	}
 	check("after DIFF", breakAfterDiff(start(load(z(1, 7), z(1, 7)))))

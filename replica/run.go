@@ -16,7 +16,7 @@ type MemberIO interface {
 	// events.
 	Deliver() error
 	// Write starts disk writes, which must become durable in the given order. The implementation
-	// reports their completion with [Member.Synced] or [Member.Wrote].
+	// reports their completion with [Member.Synced] or [Member.DiskWriteDone].
 	Write([]zab.Write) error
 	// SendNotifications sends votes to other servers.
 	SendNotifications([]election.Message) error
@@ -25,7 +25,7 @@ type MemberIO interface {
 	// CloseLink closes a quorum link, after the messages that SendMessages was given for it.
 	CloseLink(zab.Drop) error
 	// QueryLog searches the log on disk for the transactions that a learner needs, and passes the
-	// result to [Member.LogAnswer].
+	// result to [Member.LogQueryResult].
 	QueryLog(zab.LogQuery) error
 	// SetConfig saves a committed configuration and puts it into force. The configuration must be
 	// durable before any later write.

@@ -24,7 +24,7 @@ func TestWatchesOfClosedConnAreSwept(t *testing.T) {
 		t.Errorf("got %q, want only the reply", got)
 	}
 	for f.r.MustSweep() {
-		f.r.Sweep()
+		f.r.RemoveClosedWatches()
 	}
 	assert.Zero(t, f.r.Watches().Stats().Data.Watches, "watches are left")
 	if next := f.connect("next"); next.ID != old.ID {

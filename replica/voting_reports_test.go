@@ -13,7 +13,7 @@ import (
 // The member is empty, and has the greatest id of its configuration.
 func TestWhichReportsLetAnEmptyMemberVote(t *testing.T) {
 	const last = 0x200000005
-	restarted := Disk{Voting: Voting{AwaitsHistory: true}}
+	restarted := Disk{VotingRecord: VotingRecord{AwaitsHistory: true}}
 	first, second := ownVote{1, last, "1 2 3", 7}, ownVote{2, last, "1 2 3", 7}
 	for _, c := range []struct {
 		name  string

@@ -26,7 +26,7 @@ type TreeWatch struct {
 	progress *health.Progress
 	clients  *clients.Set
 	loop     *loopHandle
-	etcd     *etcdAPI // gives the read points
+	etcd     *etcdAPI // gives the read indexes
 
 	paths []string
 	wake  chan struct{} // contains a token while there are changes to read
@@ -127,14 +127,14 @@ func (w *TreeWatch) recordContact(m *replica.Member, now proto.Millis) {
 	}
 }
 
-// startConfirmation asks for a read point, unless one is pending, and sets confirmedAt if it comes.
+// startConfirmation asks for a read index, unless one is pending, and sets confirmedAt if it comes.
 func (w *TreeWatch) startConfirmation(now proto.Millis) {
 	if w.confirming.Swap(true) {
 		return
 	}
 	go func() {
 		defer w.confirming.Store(false)
-		if w.ReadPoint(context.Background()) == nil { // it has its own timeout
+		if w.ReadIndex(context.Background()) == nil { // it has its own timeout
 			w.confirmedAt.Store(int64(now))
 			w.loop.in.Wake()
 		}
@@ -177,8 +177,8 @@ func (w *TreeWatch) Changes() uint64 { return w.changes.Load() }
 // Applied implements discovery.Source.
 func (w *TreeWatch) Applied() proto.Zxid { return proto.Zxid(w.applied.Load()) }
 
-// ReadPoint implements discovery.Source.
-func (w *TreeWatch) ReadPoint(ctx context.Context) error { return w.etcd.treeReadPoint(ctx) }
+// ReadIndex implements discovery.Source.
+func (w *TreeWatch) ReadIndex(ctx context.Context) error { return w.etcd.treeReadIndex(ctx) }
 
 // FirstSync implements discovery.Source. A standalone server needs none.
 func (w *TreeWatch) FirstSync() (changes uint64, ok bool) {

@@ -13,11 +13,11 @@ import (
 	"zebu/server/clientlimit"
 )
 
-// Orders implements admin.Node.
-func (s *Server) Orders() adminaction.List {
+// AdminActions implements admin.Node.
+func (s *Server) AdminActions() adminaction.List {
 	r := s.state.RLock()
 	defer s.state.RUnlock()
-	return r.Orders().Current(s.env.Clock().Wall, func(id proto.SessionID) bool {
+	return r.AdminActions().Current(s.env.Clock().Wall, func(id proto.SessionID) bool {
 		_, exists := r.Sessions().Timeout(id)
 		return exists
 	})
@@ -38,8 +38,8 @@ func (s *Server) SessionOf(path string) (proto.SessionID, error) {
 	return node.Owner(), nil
 }
 
-// Order implements admin.Node.
-func (s *Server) Order(
+// AdminAction implements admin.Node.
+func (s *Server) AdminAction(
 	ctx context.Context, req adminaction.Request, by audit.Caller,
 ) (adminaction.Answer, error) {
 	action := &replica.AdminAction{Request: req}
@@ -53,7 +53,7 @@ func (s *Server) Order(
 	case a.Refusal != "":
 		return a, errors.New(a.Refusal)
 	case !req.DryRun:
-		s.env.Incidents.Record(describeOrder(req, by))
+		s.env.Journal.Record(describeOrder(req, by))
 	}
 	return a, nil
 }

@@ -25,7 +25,7 @@ type snapshotAPI struct {
 	state     *state.State
 	snapshots *snapshotter
 	loop      *loopHandle
-	etcd      *etcdAPI // gives the read points
+	etcd      *etcdAPI // gives the read indexes
 }
 
 var errNotServing = errors.New(status.ErrNotServing) //nolint:staticcheck // ZooKeeper's sentence
@@ -36,7 +36,7 @@ func (a *snapshotAPI) catchUp() error {
 	if role := a.loop.role.Load(); role != nil && !role.hasLeader() {
 		return errNotServing
 	}
-	err := a.etcd.treeReadPoint(context.Background()) // it has its own timeout
+	err := a.etcd.treeReadIndex(context.Background()) // it has its own timeout
 	if err != nil {
 		return fmt.Errorf("cannot confirm the state with a quorum: %w", err)
 	}

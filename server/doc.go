@@ -101,7 +101,7 @@
 //
 // # Events and traffic
 //
-// Any goroutine records an event with env.Incidents, which logs it and never waits. The cores
+// Any goroutine records an event with env.Journal, which logs it and never waits. The cores
 // only give reasons and endings; links and clients add names and times. The leader and the server
 // that had the client both record an expiry, and "zebu events" keeps the better record. Requests
 // carry no times of their stages: package delay keeps the periods in which the server held up all

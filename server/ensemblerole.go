@@ -73,7 +73,7 @@ func (e *ensemble) publish() {
 	e.links.UpdateSecurity()
 	e.links.CountUnreachable()
 	e.links.LogEarlyCommitChanges()
-	if save := e.keys.SetKeyState(e.member.KeyState(), e.member.RefusesKeys()); save != nil {
+	if save := e.keys.SetKeyState(e.member.KeyComparison(), e.member.RefusesKeys()); save != nil {
 		e.save(save)
 	}
 	e.clients.SetUsesLeases(e.member.UsesSessionLeases())
@@ -90,7 +90,7 @@ func (e *ensemble) publish() {
 	}
 	if p.state == proto.Leading && p.priorities != old.priorities && p.priorities != "" {
 		text := "priorities: " + p.priorities
-		e.env.Incidents.Record(journal.Event{Kind: journal.Priority, Text: text, Routine: true})
+		e.env.Journal.Record(journal.Event{Kind: journal.Priority, Text: text, Routine: true})
 	}
 	if p.serving {
 		e.links.ForgetSpaceProblem()

@@ -27,7 +27,7 @@ const chooseTreeAdvice = "Start the missing voters that still have their data. I
 	"docs/recovery.md#znode-mismatch"
 
 // treeReport is what the loop last knew about the comparison of the trees.
-type treeReport struct{ state replica.KeyState }
+type treeReport struct{ state replica.ComparisonResult }
 
 // update reports a new result of the comparison.
 func (t *treeReport) update(e *ensemble) {

@@ -17,7 +17,7 @@ import (
 func (e *ensemble) writeOther(w *zab.Write) {
 	store, epoch, config := e.history.Store, w.Epoch, w.Config
 	wrote := func() error {
-		e.member.Wrote(nil)
+		e.member.DiskWriteDone(nil)
 		return nil
 	}
 	switch w.Kind {
@@ -26,14 +26,14 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	case zab.EnterEpoch:
 		e.voting.save(e) // after a crash, the record must explain the new epoch
 		e.log.enqueueFunc(func() error { return store.SetCurrentEpoch(epoch) }, func() error {
-			e.member.Wrote(nil)
+			e.member.DiskWriteDone(nil)
 			e.checkHistory()
 			return nil
 		})
 	case zab.SaveConfig:
 		e.log.enqueueFunc(func() error { return e.files.SaveSeen(config) }, wrote)
 	case zab.InstallSnapshot:
-		img, keys, tail := e.member.Staged(), e.links.TakeStaged(), e.member.StagedTail()
+		img, keys, tail := e.member.ReceivedSnapshot(), e.links.TakeStaged(), e.member.ReceivedSnapshotTail()
 		tree, _ := e.member.TreeState()
 		if e.member.Recovery().Joins != 0 {
 			e.save(func() error { e.history.SetGivenUp(); return nil })
@@ -52,7 +52,7 @@ func (e *ensemble) save(write func() error) {
 
 // checkHistory updates the reported problem after a synchronisation with a leader.
 func (e *ensemble) checkHistory() {
-	if !e.replica.EtcdFits() {
+	if !e.replica.HistoryCoversEtcd() {
 		reportBadKeys(e.env, e.history.Keys.NotInLeadersHistory(), e.member.Lost())
 		return
 	}
@@ -101,7 +101,7 @@ func (e *ensemble) install(
 func (e *ensemble) replaced(reread *replica.Replica, staged *replicastore.OpenKeys) error {
 	e.state.Lock()
 	defer e.state.Unlock()
-	e.member.Wrote(reread)
+	e.member.DiskWriteDone(reread)
 	e.snapshots.requestExtra(e.replica.LastLogged())
 	if staged != nil {
 		e.keys.Replace(staged)

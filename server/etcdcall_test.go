@@ -37,9 +37,9 @@ func TestValuesOfAnAbandonedCallAreClosed(t *testing.T) {
 	apply := func() *mvcc.Values {
 		_, values, err := store.StartApply(store.Applied()+1, record)
 		require.NoError(t, err)
-		batch := store.Take()
+		batch := store.TakeBatch()
 		storage.Commit(batch)
-		store.Stored(batch)
+		store.BatchCommitted(batch)
 		return values
 	}
 	require.Nil(t, apply(), "values for a new key")

@@ -59,7 +59,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 					ttl, err := s.Renew(t.Context(), 1)
 					assert.EqualValues(t, 60, ttl, "keepalive")
 					assert.NoError(t, err, "keepalive")
-					assert.NoError(t, s.ReadPoint(t.Context()), "read")
+					assert.NoError(t, s.ReadIndex(t.Context()), "read")
 				}
 			})
 		}
@@ -72,7 +72,7 @@ func TestEtcdCallsSurviveTheLeader(t *testing.T) {
 		awaitPuts()
 		stop()
 		clients.Wait()
-		require.NoError(t, followers[0].s.ReadPoint(t.Context()))
+		require.NoError(t, followers[0].s.ReadIndex(t.Context()))
 		followers[0].s.Read(func(store *mvcc.Store) {
 			resp, err := store.Range(&pb.RangeRequest{Key: []byte("n")})
 			if err != nil || resp.Kvs[0].Version != puts.Load() {
@@ -94,7 +94,7 @@ func TestEtcdCallsOfLonelyMember(t *testing.T) {
 			mvcc.NewRecord(&pb.PutRequest{Key: []byte("k")})); err != keyspace.ErrTryElsewhere {
 			t.Errorf("put: %v, want ErrTryElsewhere", err)
 		}
-		if err := s.ReadPoint(t.Context()); err != keyspace.ErrTryElsewhere {
+		if err := s.ReadIndex(t.Context()); err != keyspace.ErrTryElsewhere {
 			t.Errorf("read: %v, want ErrTryElsewhere", err)
 		}
 	})

@@ -210,7 +210,7 @@ func (m *keyMember) keysAtStart() string {
 	require.NoError(m.t, err)
 	rep := m.s.loop.replica
 	if err := rep.ConfirmEtcd(rep.EtcdWaiting()); err != nil || m.s.ensemble.member.Lost() ||
-		!rep.EtcdFits() {
+		!rep.HistoryCoversEtcd() {
 		m.t.Fatalf("got %v, %q; want keys that fit and nothing lost", err, m.s.env.Problems.List())
 	}
 	keys := m.keys()

@@ -11,8 +11,8 @@ import (
 	"zebu/server/internal/env"
 )
 
-// Incidents returns the journal of what has happened on this server.
-func (s *Server) Incidents() *journal.Journal { return s.env.Incidents }
+// Journal returns the journal of what has happened on this server.
+func (s *Server) Journal() *journal.Journal { return s.env.Journal }
 
 // ID returns the id of a member, or 0 for a standalone server.
 func (s *Server) ID() proto.ServerID { return proto.ServerID(reportedID(s.env.Config)) }
@@ -48,17 +48,17 @@ func (s *Server) recordStart() {
 	if addr := s.Addr(); addr != nil {
 		in.Facts[journal.ClientPortFact] = addr.String()
 	}
-	if last := s.env.Incidents.Latest(journal.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
+	if last := s.env.Journal.Latest(journal.LastRun); len(last) > 0 && last[0].Kind == in.Kind {
 		in.Routine = false
 		in.Text += "; the previous run, started at " + last[0].Time.Format(time.RFC3339) +
 			", did not shut down cleanly: it was killed, or the process or host crashed"
 	}
-	s.env.Incidents.Record(in)
+	s.env.Journal.Record(in)
 }
 
 // recordStop records why the server has stopped, and closes the journal.
 func (s *Server) recordStop(err error) {
-	s.env.Incidents.RecordOutage()
+	s.env.Journal.RecordOutage()
 	ran := journal.Span(s.env.Now())
 	in := journal.Event{
 		Kind:    journal.Stop,
@@ -68,6 +68,6 @@ func (s *Server) recordStop(err error) {
 	if err != nil {
 		in.Text = "shut down after " + ran + ", because of an error: " + err.Error()
 	}
-	s.env.Incidents.Record(in)
-	s.env.Incidents.Close()
+	s.env.Journal.Record(in)
+	s.env.Journal.Close()
 }

@@ -22,7 +22,7 @@ func awaitJournalEvent(t *testing.T, s *Server, k journal.Kind, parts ...string)
 	var found journal.Event
 	wait.Until(t, string(k)+" with "+strings.Join(parts, ", "), func() bool {
 	next:
-		for _, found = range s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{k}}) {
+		for _, found = range s.Journal().Latest(journal.Query{Kinds: []journal.Kind{k}}) {
 			for _, part := range parts {
 				if !strings.Contains(found.Text, part) {
 					continue next
@@ -74,13 +74,13 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 		s, _ = startServer(t, cfg)
 		awaitServing(t, s)
 		wait.Until(t, "the start", func() bool {
-			return s.Incidents().Latest(journal.LastRun)[0].Kind == journal.Start
+			return s.Journal().Latest(journal.LastRun)[0].Kind == journal.Start
 		})
 		var kinds []string
 		q := journal.Query{
 			Kinds: []journal.Kind{journal.Start, journal.Stop, journal.SessionExpired},
 		}
-		for _, in := range s.Incidents().Latest(q) {
+		for _, in := range s.Journal().Latest(q) {
 			kinds = append(kinds, string(in.Kind))
 			assert.Equal(t, in.Kind == journal.SessionExpired, in.IsProblem(), "%+v", in)
 		}

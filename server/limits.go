@@ -24,7 +24,7 @@ func (l *loop) reportEphemerals() {
 // reportExhausted reports the nodes below which a sequential create was refused.
 func (l *loop) reportExhausted() {
 	for _, path := range l.replica.TakeExhausted() {
-		l.env.Incidents.RecordRepeated(journal.Limit, "", path, func() journal.Event {
+		l.env.Journal.RecordRepeated(journal.Limit, "", path, func() journal.Event {
 			return journal.Event{
 				Paths: []string{path},
 				Text: journal.Quote(path) + " has used up its sequence numbers, so sequential " +
@@ -37,7 +37,7 @@ func (l *loop) reportExhausted() {
 
 // obeyLimits passes the limits that administrators have ordered to the limiter.
 func (l *loop) obeyLimits() {
-	if limits := l.replica.Orders().Limits; len(limits) > 0 || l.env.Limits.HasRates() {
+	if limits := l.replica.AdminActions().Limits; len(limits) > 0 || l.env.Limits.HasRates() {
 		l.env.Limits.Obey(limits, l.env.Clock().Wall)
 	}
 }

@@ -45,7 +45,7 @@ func requireCodes(t *testing.T, c *zktest.Client, requests [][]byte, want ...pro
 func requireLimitEvent(t *testing.T, s *Server, want string) {
 	t.Helper()
 	wait.Until(t, "an event with "+want, func() bool {
-		all := s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
+		all := s.Journal().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
 		return slices.ContainsFunc(all, func(in journal.Event) bool {
 			return strings.Contains(in.Text, want) && strings.Contains(in.Text, "127.0.0.1")
 		})
@@ -105,7 +105,7 @@ func TestRateRefusesInOrder(t *testing.T) {
 func TestOrderedLimitDelaysItsRefusals(t *testing.T) {
 	s := startLimited(t, conf.ClientLimits{})
 	c := newClient(t, s)
-	_, err := s.Order(t.Context(), adminaction.Request{
+	_, err := s.AdminAction(t.Context(), adminaction.Request{
 		Action: adminaction.SetLimit,
 		Client: adminaction.Client{Address: "127.0.0.1"},
 		Rates:  adminaction.Rates{Bytes: 1},
@@ -207,7 +207,7 @@ func TestUsedUpSequenceIsRefusedAndRecorded(t *testing.T) {
 	require.Equal(t, proto.ErrBadArguments, code)
 	var events []journal.Event
 	wait.Until(t, "an event", func() bool {
-		events = s.Incidents().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
+		events = s.Journal().Latest(journal.Query{Kinds: []journal.Kind{journal.Limit}})
 		return len(events) > 0
 	})
 	require.Equal(t, []string{"/locks"}, events[0].Paths)

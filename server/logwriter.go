@@ -147,7 +147,7 @@ func (w *logWriter) syncMark() {
 		case <-w.env.Stopped():
 			return
 		}
-		if err := w.history.Store.SyncMark(); err != nil {
+		if err := w.history.Store.SyncHistoryEnd(); err != nil {
 			w.env.Log.Warn("cannot write the end-of-history marker", zap.Error(err))
 		}
 	}

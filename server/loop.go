@@ -154,7 +154,7 @@ func (l *loop) sweep() {
 		return
 	}
 	l.state.Lock()
-	l.replica.Sweep()
+	l.replica.RemoveClosedWatches()
 	l.state.Unlock()
 	l.in.Wake()
 }

@@ -54,7 +54,7 @@ func (e *ensemble) publishDisk() {
 	}
 	e.diskHangs.Store(hangs)
 	if !hangs {
-		e.env.Incidents.Record(journal.Event{
+		e.env.Journal.Record(journal.Event{
 			Kind:    journal.SlowDisk,
 			Text:    "transaction log writes resumed",
 			Routine: true,
@@ -62,7 +62,7 @@ func (e *ensemble) publishDisk() {
 		return
 	}
 	took := e.log.writing(e.now)
-	e.env.Incidents.Record(journal.Event{
+	e.env.Journal.Record(journal.Event{
 		Kind: journal.SlowDisk,
 		Text: "a write to the transaction log has not finished for " + journal.Span(took) +
 			": this server disconnects its clients and will not lead; check the disk of dataLogDir",

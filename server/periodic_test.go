@@ -315,7 +315,7 @@ func awaitSnapshot(t *testing.T, s *busyServer) {
 // On a member, the purge also waits for the poll of the links, which finds that no learner needs
 // the old logs any more.
 func awaitPurge(t *testing.T, s *busyServer) {
-	s.store.Keep(0, s.ensemble != nil)
+	s.store.RetainLogsAfter(0, s.ensemble != nil)
 	old := s.file("replaced.log.0")
 	require.NoError(t, os.WriteFile(old, nil, 0o600))
 	wait.Until(t, "the purge of "+old, func() bool {
@@ -420,7 +420,7 @@ func awaitAuditLine(t *testing.T, s *busyServer) {
 
 func awaitEventInFile(t *testing.T, s *busyServer) {
 	text := newName()
-	s.env.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
+	s.env.Journal.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
 	wait.Until(t, "the incident in the file", func() bool {
 		all, _ := journal.ReadFile(s.env.Config.DataDir, journal.Query{})
 		return slices.ContainsFunc(all, func(in journal.Event) bool { return in.Text == text })
@@ -452,12 +452,12 @@ func TestWatchdogNoticesEachStall(t *testing.T) {
 				(&busyServer{Server: s}).write(t)
 				resume := s.hangLoop(t, false)
 				wait.Until(t, "the watchdog to notice the stall", func() bool {
-					last := s.env.Incidents.Latest(stalls)
+					last := s.env.Journal.Latest(stalls)
 					return len(last) > 0 && !last[len(last)-1].Routine
 				})
 				resume()
 				wait.Until(t, "the watchdog to sleep again", func() bool {
-					last := s.env.Incidents.Latest(stalls)
+					last := s.env.Journal.Latest(stalls)
 					return len(last) > 0 && last[len(last)-1].Routine
 				})
 			}

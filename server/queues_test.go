@@ -170,7 +170,7 @@ func fillEtcdBatches(g *gatedServer) (release func()) {
 	g.mustPut(g.t, "k", "v")
 	store := g.state.Lock().Etcd()
 	defer g.state.Unlock()
-	batch := store.Take()
+	batch := store.TakeBatch()
 	batch.Bytes = 64*mebibyte + 1 // so much need not really be written
 	g.keys.CommitThen([]*mvcc.Batch{batch}, nil)
 	return release

@@ -38,12 +38,12 @@ func TestCallsThatNoLeaderAnswersFail(t *testing.T) {
 			name: "Order",
 			call: func(ctx context.Context, s *Server) error {
 				end := adminaction.Request{Action: adminaction.EndSession, Session: 1}
-				return errorOnly(s.Order(ctx, end, audit.Caller{}))
+				return errorOnly(s.AdminAction(ctx, end, audit.Caller{}))
 			},
 		}, loopCall{
 			name: "a consistent read of discovery",
 			call: func(ctx context.Context, s *Server) error {
-				return (&TreeWatch{etcd: s.etcdAPI}).ReadPoint(ctx)
+				return (&TreeWatch{etcd: s.etcdAPI}).ReadIndex(ctx)
 			},
 		})
 		expectErrors := func(ctx context.Context, when string, end func()) {

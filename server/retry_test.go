@@ -54,8 +54,8 @@ var loopCalls = []loopCall{
 	{"MoveLeader", 0, true, func(ctx context.Context, s *Server) error {
 		return s.MoveLeader(ctx, 9)
 	}},
-	{"ReadPoint", replica.ReadIndex, false, func(ctx context.Context, s *Server) error {
-		return s.ReadPoint(ctx)
+	{"ReadIndex", replica.ReadIndex, false, func(ctx context.Context, s *Server) error {
+		return s.ReadIndex(ctx)
 	}},
 	{"Renew", replica.Renew, false, func(ctx context.Context, s *Server) error {
 		return errorOnly(s.Renew(ctx, 1))

@@ -32,11 +32,11 @@ import (
 func goClientOf(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
 	g, err := gateway.New(gateway.Options{
-		Node:    gatewayNode{s},
-		Log:     zap.NewNop(),
-		Limits:  s.Limits(),
-		Turns:   s.Turns(),
-		Traffic: s.Traffic(),
+		Node:      gatewayNode{s},
+		Log:       zap.NewNop(),
+		Limits:    s.Limits(),
+		Admission: s.Admission(),
+		Traffic:   s.Traffic(),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Stop(t.Context()) })
@@ -233,7 +233,7 @@ func (r *writeRun) try(faults ...writeFault) {
 		r.findRoles()
 		r.stepUntil("a follower that forwards etcd calls", func() bool {
 			return r.follower.loop.ask(r.t.Context(), func(l loopState) bool {
-				return l.member.KeyState() != replica.KeysUnchecked
+				return l.member.KeyComparison() != replica.KeysUnchecked
 			})
 		})
 		mayClose = mayClose || f.closes

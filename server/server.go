@@ -153,7 +153,7 @@ func New(opt Options) (*Server, error) {
 	writer.observer, s.loop.observer = opt.KeysObserver, opt.KeysObserver
 	s.loop.showKeys()
 	s.makeAPIs()
-	e.Incidents.Open(vfs.OS, e.Config.DataDir) // the store has locked the directory
+	e.Journal.Open(vfs.OS, e.Config.DataDir) // the store has locked the directory
 	if recovered.Damage != "" {
 		recordDamage(e, recovered.Damage)
 	} else if recovered.BadKeys != nil {
@@ -186,14 +186,14 @@ func (s *Server) makeParts(files *replicastore.History, r *replicastore.Recovere
 		interval:  verifyInterval,
 	}
 	s.clients = clients.New(clients.Options{
-		Env:      s.env,
-		State:    s.state,
-		Inbox:    handle.in,
-		Turns:    handle.turns,
-		Progress: s.progress,
-		Service:  s.service,
-		Security: s.security,
-		Report:   s.report,
+		Env:       s.env,
+		State:     s.state,
+		Inbox:     handle.in,
+		Admission: handle.turns,
+		Progress:  s.progress,
+		Service:   s.service,
+		Security:  s.security,
+		Report:    s.report,
 	})
 	s.loop = &loop{
 		loopHandle: handle,
@@ -324,7 +324,7 @@ func (s *Server) Run(ctx context.Context) error {
 // Close releases the resources of a server that will not be run.
 func (s *Server) Close() error {
 	defer s.security.Close()
-	s.env.Incidents.Close()
+	s.env.Journal.Close()
 	return errors.Join(s.clients.ClosePorts(), s.keys.Close(), s.store.Close())
 }
 

@@ -114,7 +114,7 @@ func (g *guarded) connect(timeout int32) *zktest.Client {
 }
 
 func (g *guarded) order(r adminaction.Request) {
-	_, err := g.Order(g.t.Context(), r, audit.Caller{})
+	_, err := g.AdminAction(g.t.Context(), r, audit.Caller{})
 	require.NoError(g.t, err)
 }
 

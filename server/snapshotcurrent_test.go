@@ -122,7 +122,7 @@ func TestSnapshotBehindAnObserverMaster(t *testing.T) {
 		observer := startHanging(t, configs[3])
 		awaitServing(t, observer.Server)
 		w, c := observer.watchTree(), newClient(t, leader.Server)
-		assert.NoError(t, w.ReadPoint(t.Context()))
+		assert.NoError(t, w.ReadIndex(t.Context()))
 
 		resume := followers[0].hangLoop(t, false)
 		want := mustCreate(c, "/a")

@@ -98,10 +98,10 @@ func (v *verifier) pass() (isPending bool) {
 func recordDamage(e *env.Env, damage string) {
 	e.Metrics.DamageFound.Inc()
 	text := "detected corruption: " + damage
-	e.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text})
+	e.Journal.Record(journal.Event{Kind: journal.Damage, Text: text})
 }
 
 func recordRepair(e *env.Env, text string) {
 	e.Metrics.DamageRepaired.Inc()
-	e.Incidents.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
+	e.Journal.Record(journal.Event{Kind: journal.Damage, Text: text, Routine: true})
 }

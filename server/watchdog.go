@@ -66,7 +66,7 @@ func (w *watchdog) watchLateLoop() {
 		if w.Stalled() {
 			w.clients.CloseStalled()
 			if !stalled {
-				w.env.Incidents.Record(journal.Event{
+				w.env.Journal.Record(journal.Event{
 					Kind:   journal.Stall,
 					Text:   "this server is not serving clients: " + w.stallReason(),
 					Millis: now - began,
@@ -83,7 +83,7 @@ func (w *watchdog) watchLateLoop() {
 		}
 	}
 	if took := w.env.Now() - began; stalled {
-		w.env.Incidents.Record(journal.Event{
+		w.env.Journal.Record(journal.Event{
 			Kind:    journal.Stall,
 			Text:    "this server resumed after a stall of " + journal.Span(took),
 			Routine: true,

@@ -97,7 +97,7 @@ func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestPurgeKeepsNeededLogs checks [Store.Keep].
+// TestPurgeKeepsNeededLogs checks [Store.RetainLogsAfter].
 func TestPurgeKeepsNeededLogs(t *testing.T) {
 	z := func(n uint32) proto.Zxid { return proto.MakeZxid(1, n) }
 	s, _, _, _ := restore(t, options(t.TempDir()))
@@ -108,7 +108,7 @@ func TestPurgeKeepsNeededLogs(t *testing.T) {
 		require.NoError(t, errors.Join(logged, err), "%v %v", logged, err)
 	}
 	for _, needed := range []bool{true, false} {
-		s.Keep(z(2), needed)
+		s.RetainLogsAfter(z(2), needed)
 		require.NoError(t, s.Purge(MinRetain))
 		span, err := s.SpanAround(z(2), z(8), 1<<20)
 		if err != nil || (span.Through == z(8)) != needed {

@@ -70,7 +70,7 @@ func TestDamageDoesNotPassForACrash(t *testing.T) {
 	}
 	ends := map[string]func(*Store, *vfs.Crashing) error{
 		"a stop and a power cut": func(s *Store, d *vfs.Crashing) error { defer d.Crash(); return s.Close() },
-		"a sync and a power cut": func(s *Store, d *vfs.Crashing) error { defer d.Crash(); return s.SyncMark() },
+		"a sync and a power cut": func(s *Store, d *vfs.Crashing) error { defer d.Crash(); return s.SyncHistoryEnd() },
 		"a kill":                 func(_ *Store, d *vfs.Crashing) error { d.Kill(); return nil },
 	}
 	for name, damage := range damages {
@@ -151,12 +151,12 @@ func TestMarkCostsNoSyncOfABatch(t *testing.T) {
 		return nil
 	})
 	s, _, _, _ := restore(t, opt)
-	err := errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncMark())
+	err := errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncHistoryEnd())
 	syncs = 0
 	if err := errors.Join(err, s.Log().Append(batchOf(12, 13, 1))); err != nil || syncs != 1 {
 		t.Errorf("got %d syncs and %v, want one", syncs, err)
 	}
-	if err := errors.Join(s.SyncMark(), s.SyncMark()); err != nil || syncs != 2 {
+	if err := errors.Join(s.SyncHistoryEnd(), s.SyncHistoryEnd()); err != nil || syncs != 2 {
 		t.Errorf("got %d syncs and %v, want one more for the mark", syncs, err)
 	}
 }
@@ -174,10 +174,10 @@ func TestFailedSyncOfMarkCountsUntilTheNextWrite(t *testing.T) {
 	require.NoError(t, s.Log().Append(batchOf(11, 11, 1)))
 	isBroken = true
 	for range 2 {
-		assert.ErrorIs(t, s.SyncMark(), syscall.EIO)
+		assert.ErrorIs(t, s.SyncHistoryEnd(), syscall.EIO)
 		isBroken = false
 	}
-	assert.NoError(t, errors.Join(s.Log().Append(batchOf(12, 12, 1)), s.SyncMark()),
+	assert.NoError(t, errors.Join(s.Log().Append(batchOf(12, 12, 1)), s.SyncHistoryEnd()),
 		"after another write")
 }
 
@@ -209,7 +209,7 @@ func TestStartWithoutSpaceForMark(t *testing.T) {
 func TestCrashWhileOlderSnapshotReplacesHistory(t *testing.T) {
 	for changes, finished := 0, false; !finished; changes++ {
 		disk, opt, s := twoLogs(t)
-		require.NoError(t, s.SyncMark())
+		require.NoError(t, s.SyncHistoryEnd())
 		disk.CrashAfter(changes)
 		err := errors.Join(s.BeginReplace(15), writeSnapshot(s, 15), s.EndReplace(15))
 		finished = errors.Join(err, s.Log().Append(batchOf(16, 16, 1))) == nil

@@ -86,7 +86,7 @@ func TestFirstWriteOpensTheCopyDurably(t *testing.T) {
 func TestCopyShowsEachNewLog(t *testing.T) {
 	for how, end := range map[string]func(*Store, *vfs.Crashing){
 		"a kill":                 func(_ *Store, d *vfs.Crashing) { d.Kill() },
-		"a sync and a power cut": func(s *Store, d *vfs.Crashing) { _ = s.SyncMark(); d.Crash() },
+		"a sync and a power cut": func(s *Store, d *vfs.Crashing) { _ = s.SyncHistoryEnd(); d.Crash() },
 	} {
 		disk, opt, s := twoLogs(t)
 		s.Log().Roll()
@@ -102,7 +102,7 @@ func TestCopyShowsEachNewLog(t *testing.T) {
 // The end of the log before it proves nothing.
 func TestEmptiedLogAndLostMarkAreDamage(t *testing.T) {
 	disk, opt, s := twoLogs(t)
-	require.NoError(t, s.SyncMark())
+	require.NoError(t, s.SyncHistoryEnd())
 	copied := disk.Contents("/data/version-2/" + copyName)
 	s.Log().Roll()
 	require.NoError(t, s.Log().Append(batchOf(21, 21, 1)))
@@ -115,7 +115,7 @@ func TestEmptiedLogAndLostMarkAreDamage(t *testing.T) {
 
 func TestCopyFollowsEachSync(t *testing.T) {
 	disk, _, s := twoLogs(t)
-	require.NoError(t, errors.Join(s.SyncMark(), s.Log().Append(batchOf(21, 21, 1))))
+	require.NoError(t, errors.Join(s.SyncHistoryEnd(), s.Log().Append(batchOf(21, 21, 1))))
 	copied := func() historyend.Mark {
 		return historyend.Parse(disk.Contents("/data/version-2/" + copyName))
 	}
@@ -133,7 +133,7 @@ func TestFullDataDirDoesNotFailTheLog(t *testing.T) {
 		return nil
 	})
 	s, _, _, _ := restore(t, opt)
-	require.NoError(t, errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncMark(), s.Truncate(5),
+	require.NoError(t, errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncHistoryEnd(), s.Truncate(5),
 		s.Close()))
 	last, damage := restoreOnce(t, opt)
 	assert.Empty(t, damage)
@@ -197,10 +197,10 @@ func TestCrashWhileTheCopyFollowsTheMark(t *testing.T) {
 			disk, opt, s := twoLogs(t)
 			disk.CrashAfter(changes)
 			finished = errors.Join(
-				s.SyncMark(),
+				s.SyncHistoryEnd(),
 				s.Log().Append(batchOf(21, 21, 1)),
 				s.Truncate(15),
-				s.SyncMark(),
+				s.SyncHistoryEnd(),
 				s.Log().Append(batchOf(16, 16, 1)),
 				s.Close(),
 			) == nil

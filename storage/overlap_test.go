@@ -106,7 +106,7 @@ var diskTasks = []diskTask{
 	{"far truncation", "log writer", (*promises).truncateFar},
 	{"replace", "log writer", (*promises).replace},
 	{"epoch", "log writer", (*promises).enterEpoch},
-	{"mark", "mark", func(p *promises) error { return p.s.SyncMark() }},
+	{"mark", "mark", func(p *promises) error { return p.s.SyncHistoryEnd() }},
 	{"snapshot", "snapshot writer", func(p *promises) error { return p.snapshot(8) }},
 	{"purge", "purge", func(p *promises) error { return p.s.Purge(MinRetain) }},
 }
@@ -264,7 +264,7 @@ func (o *overlap) run(t *testing.T, disk *vfs.Crashing, cut int) (p *promises, r
 	}
 	left = -1
 	if cut == cutAfterMark && err == nil && !isOff.Load() {
-		err = p.s.SyncMark()
+		err = p.s.SyncHistoryEnd()
 		if got := historyend.Parse(disk.Durable(markPath)).Zxid; got != p.least {
 			t.Errorf("point %d: the durable mark is %v, want %v", o.point, got, p.least)
 		}

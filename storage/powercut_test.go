@@ -386,7 +386,7 @@ func roll(m *machine) error { m.s.Log().Roll(); return nil }
 
 func snapshot(m *machine) error { return writeSnapshot(m.s, m.least.last) }
 
-func syncMark(m *machine) error { return m.marked(m.s.SyncMark()) }
+func syncMark(m *machine) error { return m.marked(m.s.SyncHistoryEnd()) }
 
 func stop(m *machine) error { return m.marked(m.s.Close()) }
 

@@ -154,14 +154,14 @@ func (m *logModel) snapshot() {
 // keep protects the logs after any transaction, even a purged one, or ends the protection.
 func (m *logModel) keep() {
 	z, needed := m.zxids[m.pick(max(0, m.snapshots[0]-1))], m.g.IntN(4) > 0
-	m.Keep(z, needed)
+	m.RetainLogsAfter(z, needed)
 	m.kept = nil
 	if needed {
 		m.kept = &z
 	}
 }
 
-// purge checks that exactly the files remain that the last snapshots or Keep need.
+// purge checks that exactly the files remain that the last snapshots or RetainLogsAfter need.
 func (m *logModel) purge() {
 	logs := must.Get(list(m.opt.FS, m.logDir, logPrefix))(m.t)
 	require.NoError(m.t, m.Purge(MinRetain))

@@ -88,7 +88,7 @@ type Store struct {
 
 	generation atomic.Int64
 	progress   atomic.Int64
-	keepAfter  atomic.Pointer[proto.Zxid] // see [Store.Keep]
+	keepAfter  atomic.Pointer[proto.Zxid] // see [Store.RetainLogsAfter]
 
 	snapMu sync.Mutex // held while a snapshot is written or old files are purged
 
@@ -285,10 +285,10 @@ func (s *Store) removeTemporary() error {
 // Log returns the transaction log. It accepts transactions after [Store.Restore].
 func (s *Store) Log() *Log { return &s.log }
 
-// SyncMark makes the record of how far the history goes durable, if it has changed.
+// SyncHistoryEnd makes the record of how far the history goes durable, if it has changed.
 // A server calls it at short intervals, in a goroutine for which no write waits.
 // After an error the record is only older than it could be.
-func (s *Store) SyncMark() error { return s.log.mark.Sync() }
+func (s *Store) SyncHistoryEnd() error { return s.log.mark.Sync() }
 
 // Close closes the log and releases the locks.
 func (s *Store) Close() error { return errors.Join(s.log.Close(), s.releaseLocks()) }

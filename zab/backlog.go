@@ -180,18 +180,18 @@ func (m *ObserverMaster) finishCatchUp(o *peer, _ proto.Zxid) {
 	}
 }
 
-// Sent reports that the link to a learner has sent everything up to the last [Message] with
+// BatchSent reports that the link to a learner has sent everything up to the last [Message] with
 // EndsBatch. From now on, the learner must answer in time. Until then, the caller closes the link
 // if the learner accepts nothing within the limit.
-func (l *Leader) Sent(id proto.ServerID) {
+func (l *Leader) BatchSent(id proto.ServerID) {
 	if p := l.peer(id); p != nil && l.phase != leaderEnded {
 		p.sending, p.since = false, l.now
 		continueCatchUp(l, p)
 	}
 }
 
-// Sent is [Leader.Sent] for an observer.
-func (m *ObserverMaster) Sent(id proto.ServerID) {
+// BatchSent is [Leader.BatchSent] for an observer.
+func (m *ObserverMaster) BatchSent(id proto.ServerID) {
 	if p := m.peers.get(id); p != nil {
 		p.sending, p.since = false, m.now
 		continueCatchUp(m, p)

@@ -31,7 +31,7 @@ func (p *played) answer(learners map[proto.ServerID]int) {
 	if p.leader.phase != waitingForAckEpoch {
 		return
 	}
-	p.leader.Wrote(AcceptEpoch)
+	p.leader.DiskWriteDone(AcceptEpoch)
 	for id, kind := range learners {
 		switch kind {
 		case withData:
@@ -43,7 +43,7 @@ func (p *played) answer(learners map[proto.ServerID]int) {
 		case joiningARecovery:
 			p.Recv(id, packet(proto.PacketAckEpoch, 0, append(proto.AppendInt32(nil, 0), forgotNothing...)...))
 		}
-		p.Sent(id)
+		p.BatchSent(id)
 	}
 }
 
@@ -95,13 +95,13 @@ func TestEarlierQuorumMustAlsoEnterTheEpoch(t *testing.T) {
 	assert.False(t, slices.ContainsFunc(p.Ready().Writes, enters), "enters with its own quorum")
 	p.ack(newEpoch, 3)
 	assert.True(t, slices.ContainsFunc(p.Ready().Writes, enters), "enters with both quorums")
-	p.leader.Wrote(EnterEpoch)
+	p.leader.DiskWriteDone(EnterEpoch)
 	assert.True(t, p.Ready().Serving)
 
 	s.EntersLast = false
 	p = newPlayedLeader(t, LeaderOptions{Succession: s}, 1, 2, 3)
 	p.answer(map[proto.ServerID]int{2: withData, 3: withData})
-	p.leader.Wrote(EnterEpoch)
+	p.leader.DiskWriteDone(EnterEpoch)
 	p.ack(newEpoch, 2)
 	assert.False(t, p.Ready().Serving, "serves with its own quorum")
 }

@@ -146,8 +146,8 @@ func (l *Learner) Receiving() {
 	}
 }
 
-// Writing reports that the [Truncate] or [InstallSnapshot] in progress has advanced.
-func (l *Learner) Writing() {
+// DiskWriteAdvanced reports that the [Truncate] or [InstallSnapshot] in progress has advanced.
+func (l *Learner) DiskWriteAdvanced() {
 	if l.truncatePending || l.snapshotPending {
 		l.advanced()
 	}
@@ -174,9 +174,9 @@ const (
 	heldOverhead = 64
 )
 
-// Full reports whether the caller must pass in no more packets until a write has completed. That
+// ReceiveBufferFull reports whether the caller must pass in no more packets until a write has completed. That
 // happens only with a leader that sends its backlog without waiting for the learner.
-func (l *Learner) Full() bool { return l.heldBytes > maxHeldBytes && !l.ended }
+func (l *Learner) ReceiveBufferFull() bool { return l.heldBytes > maxHeldBytes && !l.ended }
 
 func (l *Learner) holdsPackets() bool {
 	return l.phase == writingHistory || l.phase == writingCurrentEpoch

@@ -51,8 +51,8 @@
 //
 // The caller may execute the contents of a [Ready] at once and in parallel. A packet that
 // promises that something is durable (docs/protocol/zab.md#durability) is returned by Ready only
-// after the caller has reported that it is: with [Learner.Wrote] and [Learner.Synced], or
-// [Leader.Wrote] and [Leader.Synced]. The caller has these duties:
+// after the caller has reported that it is: with [Learner.DiskWriteDone] and [Learner.Synced], or
+// [Leader.DiskWriteDone] and [Leader.Synced]. The caller has these duties:
 //
 //   - It makes Writes durable in their order, and reports only what is durable.
 //   - It applies Deliver in its order.

@@ -385,7 +385,7 @@ func TestFollowerWithABacklogGetsNoPrecommit(t *testing.T) {
 	p.leader.Congested(2)
 	p.proposeAndLog()
 	p.expect("while it is behind", ">3 PRECOMMIT 2:2")
-	p.Sent(2)
+	p.BatchSent(2)
 	p.expect("when it has caught up", ">2 PROPOSAL 2:2, >2 PRECOMMIT 2:2")
 }
 

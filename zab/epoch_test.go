@@ -34,7 +34,7 @@ func sendEpochs(t *testing.T, epochs ...proto.Epoch) (written []proto.Epoch, ack
 				t.Errorf("epoch %d is acknowledged before it is durable", e)
 			}
 			written = append(written, r.Writes[0].Epoch)
-			l.Wrote(AcceptEpoch)
+			l.DiskWriteDone(AcceptEpoch)
 			r = l.Ready()
 		}
 		for _, m := range r.Messages {

@@ -23,10 +23,10 @@ var syncSteps = []func(l *Learner){
 		data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
 		l.Recv(packet(proto.PacketLeaderInfo, newEpoch, proto.ExtProgress.Append(data)...))
 	},
-	func(l *Learner) { l.Wrote(AcceptEpoch) },
+	func(l *Learner) { l.DiskWriteDone(AcceptEpoch) },
 	func(l *Learner) { l.Recv(packet(proto.PacketDiff, oldLast)) },
 	func(l *Learner) { l.Recv(packet(proto.PacketNewLeader, newEpoch)) },
-	func(l *Learner) { l.Wrote(EnterEpoch) },
+	func(l *Learner) { l.DiskWriteDone(EnterEpoch) },
 	func(l *Learner) { l.Recv(packet(proto.PacketUpToDate, -1)) },
 }
 
@@ -58,7 +58,7 @@ func TestEmptyLearnerAsksForASnapshotIfTheLeaderMayHaveData(t *testing.T) {
 		l := newPlayedLearner(LearnerOptions{Empty: true})
 		data := proto.AppendInt32(nil, proto.QuorumProtocolVersion)
 		l.Recv(packet(proto.PacketLeaderInfo, newEpoch, leader.Append(data)...))
-		l.Wrote(AcceptEpoch)
+		l.DiskWriteDone(AcceptEpoch)
 		assert.Equal(t, want, l.Ready().Messages[0].Packet.Zxid, "zxid of ACKEPOCH")
 	}
 }
@@ -89,7 +89,7 @@ func TestLearnerGoesThroughItsStages(t *testing.T) {
 		assert.Equal(t, want.stage == Broadcast, l.Serving(), "serves")
 		l.Tick(now + 1)
 		l.Receiving()
-		l.Writing()
+		l.DiskWriteAdvanced()
 		l.Send(packet(proto.PacketRequest, 0))
 		assert.Equal(t, now+1, l.LastHeard(), "last heard")
 		assert.Equal(t, want.sent, summary(l.Ready()), "messages")
@@ -167,7 +167,7 @@ func TestFaultyPacketThatHasWaitedEndsTheRole(t *testing.T) {
 	l := learnerAfter(afterNewLeader, LearnerOptions{})
 	l.Recv(packet(proto.PacketCommit, newEpoch+1))
 	l.Recv(packet(proto.PacketUpToDate, -1))
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	r := l.Ready()
 	assert.ErrorIs(t, r.Ended, errWrongHead, "end")
 	assert.False(t, r.Serving, "serves")
@@ -226,9 +226,9 @@ func TestTransactionsInTheSnapshotAreSkipped(t *testing.T) {
 		{Kind: SaveConfig, Config: []byte("config")},
 		{Kind: InstallSnapshot, Zxid: z + 1},
 	}, l.Ready().Writes, "writes")
-	l.Wrote(InstallSnapshot)
+	l.DiskWriteDone(InstallSnapshot)
 	assert.Equal(t, []Txn{{Zxid: z + 1}}, l.o.Log.all(), "committed log")
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	l.Ready()
 	repeat("after NEWLEADER")
 }
@@ -237,11 +237,11 @@ func TestProgressOfTheDiskKeepsALearnerWaiting(t *testing.T) {
 	l := learnerAfter(afterAckEpoch, LearnerOptions{Extensions: proto.ExtProgress})
 	l.Recv(packet(proto.PacketTrunc, oldLast-1))
 	l.Tick(10)
-	l.Writing()
+	l.DiskWriteAdvanced()
 	r := l.Ready()
 	assert.Equal(t, ">2 PROGRESS 1:2", summary(r), "while it truncates")
 	assert.Equal(t, 10+initTime, r.Wake, "next tick")
-	l.Wrote(Truncate)
+	l.DiskWriteDone(Truncate)
 	l.Recv(packet(proto.PacketInform, newEpoch+1))
 	l.Receiving()
 	assert.Equal(t, "", summary(l.Ready()), "while it logs")
@@ -278,7 +278,7 @@ func TestObserverLogsOnlyWhatIsCommitted(t *testing.T) {
 	l.Recv(packet(proto.PacketProposal, newEpoch+1))
 	l.Recv(packet(proto.PacketNewLeader, newEpoch))
 	l.Ready()
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	l.Recv(packet(proto.PacketProposal, newEpoch+1))
 	activation := proto.AppendActivation(nil, 3, []byte("x"))
 	l.Recv(packet(proto.PacketInformAndActivate, newEpoch+1, activation...))
@@ -306,7 +306,7 @@ func TestLearnerIgnoresReportsThatItDoesNotAwait(t *testing.T) {
 		stage := l.Stage()
 		for _, kind := range []WriteKind{AcceptEpoch, EnterEpoch, Truncate, InstallSnapshot} {
 			if kind != awaited[steps] {
-				l.Wrote(kind)
+				l.DiskWriteDone(kind)
 			}
 		}
 		l.SnapshotLoaded()
@@ -324,9 +324,9 @@ func TestEpochIsWrittenOnlyAfterTheHistory(t *testing.T) {
 	for kind, l := range map[WriteKind]*Learner{Truncate: truncating, InstallSnapshot: installing} {
 		l.Recv(packet(proto.PacketNewLeader, newEpoch))
 		l.Ready()
-		l.Wrote(SaveConfig)
+		l.DiskWriteDone(SaveConfig)
 		assert.Empty(t, l.Ready().Writes, "writes after the configuration")
-		l.Wrote(kind)
+		l.DiskWriteDone(kind)
 		assert.Equal(t, []Write{{Kind: EnterEpoch, Epoch: 2}}, l.Ready().Writes,
 			"writes after the history")
 	}

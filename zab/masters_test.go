@@ -75,11 +75,11 @@ func TestProgressNeedsBothSidesAndAHistory(t *testing.T) {
 
 func TestReportsAboutUnknownLearnersAreIgnored(t *testing.T) {
 	forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(t *testing.T, p *played) {
-		p.Sent(6)
+		p.BatchSent(6)
 		p.Congested(6)
 		p.Receiving(6)
 		p.LinkDown(6)
-		p.LogAnswer(LogQuery{ID: 6}, LogAnswer{})
+		p.LogQueryResult(LogQuery{ID: 6}, LogAnswer{})
 		p.expect("afterwards", "")
 	})
 }
@@ -107,11 +107,11 @@ func TestOnlyTheAwaitedLogAnswerCounts(t *testing.T) {
 		p.hello(6, 0)
 		p.ackEpoch(6, 5)
 		q := p.Ready().Queries[0]
-		p.LogAnswer(LogQuery{6, 4, q.Max}, LogAnswer{})
+		p.LogQueryResult(LogQuery{6, 4, q.Max}, LogAnswer{})
 		p.expect("answer for an older link", "")
-		p.LogAnswer(q, LogAnswer{})
+		p.LogQueryResult(q, LogAnswer{})
 		p.expect("answer", ">6 SNAP 2:0, >6 NEWLEADER 2:0")
-		p.LogAnswer(q, LogAnswer{})
+		p.LogQueryResult(q, LogAnswer{})
 		p.expect("second answer", "")
 	})
 }
@@ -123,7 +123,7 @@ func TestObserversTakeTurnsToSynchronise(t *testing.T) {
 		try := func(id proto.ServerID, a LogAnswer) {
 			p.hello(id, 0)
 			p.ackEpoch(id, 5)
-			p.LogAnswer(LogQuery{id, 5, oldLast - 2}, a)
+			p.LogQueryResult(LogQuery{id, 5, oldLast - 2}, a)
 		}
 		try(6, fromLog)
 		try(7, LogAnswer{})
@@ -161,15 +161,15 @@ func TestLogIsKeptForLearnersThatNeedIt(t *testing.T) {
 		p.commit(3)
 		p.expectNeededLog("with a backlog", newEpoch+1)
 		p.Ready()
-		p.Sent(6)
+		p.BatchSent(6)
 		p.expect("first round", ">6 log 2:2..2:4")
 		p.commit(1)
-		p.Sent(6)
+		p.BatchSent(6)
 		p.expectNeededLog("while the last round is sent", newEpoch+4)
 		p.Congested(6)
 		p.expectNeededLog("congested during that round", newEpoch+4)
 		p.Ready()
-		p.Sent(6)
+		p.BatchSent(6)
 		p.expect("with an empty backlog", "")
 		p.expectNeededLog("when it has caught up", 0)
 	})
@@ -186,14 +186,14 @@ func TestLearnerCatchesUpInRounds(t *testing.T) {
 		p.expect("first round", ">6 log 2:2..2:4")
 		assert.Equal(t, LearnerCounts{Learners: 1}, p.LearnerCounts(), "counts while it catches up")
 		p.commit(1)
-		p.Sent(6)
+		p.BatchSent(6)
 		p.Recv(6, packet(proto.PacketProgress, newEpoch+3))
 		p.expect("before it has logged the round", "")
 		p.Recv(6, packet(proto.PacketProgress, newEpoch+4))
 		p.expect("last round", ">6 log 2:5..2:5, >6 UPTODATE")
 		p.ack(newEpoch, 6)
 		p.expect("after the answer to UPTODATE", "")
-		p.Sent(6)
+		p.BatchSent(6)
 
 		p.Congested(6)
 		p.Congested(6)
@@ -201,9 +201,9 @@ func TestLearnerCatchesUpInRounds(t *testing.T) {
 		p.commit(3)
 		p.LimitBacklogs(0)
 		assert.Equal(t, 1, p.LearnerCounts().SyncedObservers, "counts when it serves")
-		p.Sent(6)
+		p.BatchSent(6)
 		p.commit(1)
-		p.Sent(6)
+		p.BatchSent(6)
 		p.expect("rounds without PROGRESS", ">6 log 2:6..2:8, >6 log 2:9..2:9")
 	})
 }
@@ -258,7 +258,7 @@ func TestWhenASilentLearnerIsDropped(t *testing.T) {
 		"new link":         {func(p *played) { p.LinkUp(6) }, at + initTime},
 		"nothing happens":  {func(*played) {}, initTime},
 		"part of a packet": {func(p *played) { p.Receiving(6) }, at + initTime},
-		"history sent":     {func(p *played) { p.Sent(6) }, at + initTime},
+		"history sent":     {func(p *played) { p.BatchSent(6) }, at + initTime},
 		"up to date":       {func(p *played) { p.ack(newEpoch, 6) }, at + syncTime},
 	} {
 		forBothMasters(t, LeaderOptions{SendWindow: txnSize}, func(t *testing.T, p *played) {
@@ -315,7 +315,7 @@ func TestHistoryIsOneBatch(t *testing.T) {
 				p.hello(6, 0)
 				p.ackEpoch(6, last)
 				q := LogQuery{6, last, oldLast - 2}
-				p.LogAnswer(q, LogAnswer{Prev: 5, Next: 6, Through: q.Max})
+				p.LogQueryResult(q, LogAnswer{Prev: 5, Next: 6, Through: q.Max})
 				m := p.Ready().Messages
 				assert.Equal(t, proto.PacketDiff, m[1].Packet.Type, "mode")
 				assert.Equal(t, window != 0, m[len(m)-1].EndsBatch, "NEWLEADER ends a batch")
@@ -372,7 +372,7 @@ func TestLogOnDiskMustReachTheCommittedLog(t *testing.T) {
 		p.master.cache.limit = 3 * txnSize
 		p.commit(1)
 		p.master.Logged(c.logged)
-		p.LogAnswer(q, c.answer)
+		p.LogQueryResult(q, c.answer)
 		assert.Equal(t, c.want, p.Ready().Messages[0].Packet.Type, name)
 	}
 }
@@ -383,7 +383,7 @@ func TestBacklogWaitsForNewLeaderToBeAcknowledged(t *testing.T) {
 		p.ackEpoch(6, oldLast)
 		p.commit(2)
 		p.Ready()
-		p.Sent(6)
+		p.BatchSent(6)
 		p.expect("when the history has been sent", "")
 		p.ack(newEpoch, 6)
 		p.expect("when it is acknowledged", ">6 log 2:2..2:2, >6 UPTODATE")
@@ -400,7 +400,7 @@ func TestBacklogComesFromMemoryOnlyUntilItIsDurable(t *testing.T) {
 		assert.ErrorIs(t, p.master.Committed(&d), nil, "commit")
 	}
 	p.Ready()
-	p.Sent(6)
+	p.BatchSent(6)
 	activation := text(inform(&Delivery{Txn: txn(newEpoch + 2), Activate: true, Leader: 2}))
 	p.expect("round", ">6 log 2:1..2:1, >6 "+activation+", >6 log 2:3..2:3, >6 INFORM 2:4")
 }
@@ -437,6 +437,6 @@ func TestRoundWaitsUntilTheLinkHasRoom(t *testing.T) {
 	p.Ready()
 	p.Recv(6, packet(proto.PacketProgress, newEpoch))
 	p.expect("while the link is full", "")
-	p.Sent(6)
+	p.BatchSent(6)
 	p.expect("afterwards", ">6 INFORM 2:1")
 }

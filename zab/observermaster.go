@@ -273,8 +273,8 @@ func (m *ObserverMaster) output() *Ready { return &m.ready }
 // BytesInMemory is [Leader.BytesInMemory] for observers.
 func (m *ObserverMaster) BytesInMemory() int64 { return int64(m.cache.bytes) }
 
-// LogAnswer passes in the answer to a [LogQuery]; see [Leader.LogAnswer].
-func (m *ObserverMaster) LogAnswer(q LogQuery, a LogAnswer) {
+// LogQueryResult passes in the answer to a [LogQuery]; see [Leader.LogQueryResult].
+func (m *ObserverMaster) LogQueryResult(q LogQuery, a LogAnswer) {
 	o := m.peers.get(q.ID)
 	if o == nil || o.phase != waitingForLog || o.last != q.Last {
 		return

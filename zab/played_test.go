@@ -131,12 +131,12 @@ func (p *played) establish(followers ...proto.ServerID) {
 	for _, id := range followers {
 		p.hello(id, proto.ExtTransfer)
 	}
-	p.leader.Wrote(AcceptEpoch)
+	p.leader.DiskWriteDone(AcceptEpoch)
 	for _, id := range followers {
 		p.ackEpoch(id, oldLast)
-		p.Sent(id)
+		p.BatchSent(id)
 	}
-	p.leader.Wrote(EnterEpoch)
+	p.leader.DiskWriteDone(EnterEpoch)
 	p.ack(newEpoch, followers...)
 	assert.True(p.t, p.Ready().Serving, "serves")
 }
@@ -175,7 +175,7 @@ func (p *played) answerPing(from ...proto.ServerID) {
 func (p *played) connect(id proto.ServerID, e proto.Extensions) {
 	p.hello(id, e)
 	p.ackEpoch(id, oldLast)
-	p.Sent(id)
+	p.BatchSent(id)
 	p.Ready()
 }
 

@@ -263,8 +263,8 @@ type learnerMaster interface {
 	LinkUp(id proto.ServerID)
 	LinkDown(id proto.ServerID)
 	Recv(from proto.ServerID, p proto.QuorumPacket)
-	LogAnswer(q LogQuery, a LogAnswer)
-	Sent(id proto.ServerID)
+	LogQueryResult(q LogQuery, a LogAnswer)
+	BatchSent(id proto.ServerID)
 	Congested(id proto.ServerID)
 	NeededLog() (proto.Zxid, bool)
 	LimitBacklogs(int64)
@@ -374,7 +374,7 @@ func (w *world) handle(h *host) {
 	for _, q := range r.Queries {
 		a := queryLog(&h.disk, q)
 		w.trace("%d looks at its log for %d: %s to %s, gap before %s", h.id, q.ID, zx(a.Prev), zx(a.Through), zx(a.Next))
-		h.learnerMaster().LogAnswer(q, a)
+		h.learnerMaster().LogQueryResult(q, a)
 		w.flush(h)
 	}
 	if r.Ended != nil {
@@ -502,7 +502,7 @@ func (w *world) enqueue(h *host, m Message) {
 		if p.Type == proto.PacketSnap {
 			p.state = append(make([]Txn, 0, 1), h.images[m.To]...)
 			if w.window == 0 {
-				h.learnerMaster().Sent(m.To)
+				h.learnerMaster().BatchSent(m.To)
 			}
 		}
 		l.toLearner = append(l.toLearner, p)
@@ -542,7 +542,7 @@ func (w *world) deliverOne(l *link, downward bool) {
 	}
 	w.trace("%d>%d %s", l.leader.id, l.learner.id, text(p.QuorumPacket))
 	if s := l.leader.learnerMaster(); p.endsBatch && s != nil && l.leader.from[l.learner.id] == l {
-		s.Sent(l.learner.id)
+		s.BatchSent(l.learner.id)
 		defer w.flush(l.leader)
 	}
 	h := l.learner
@@ -666,9 +666,9 @@ func (w *world) perform(h *host, wr Write) {
 		w.trace("%d disk: snapshot %s", h.id, zx(wr.Zxid))
 	}
 	if h.leader != nil {
-		h.leader.Wrote(wr.Kind)
+		h.leader.DiskWriteDone(wr.Kind)
 	} else if h.learner != nil {
-		h.learner.Wrote(wr.Kind)
+		h.learner.DiskWriteDone(wr.Kind)
 	}
 }
 

@@ -274,7 +274,7 @@ func (s *scriptRunner) each(command string, h *host) {
 		h.learner.Receiving()
 		s.flush(h)
 	case "writing":
-		h.learner.Writing()
+		h.learner.DiskWriteAdvanced()
 		s.flush(h)
 	case "lead":
 		s.lead(h)

@@ -47,7 +47,7 @@ func TestCommitsDuringLogQuery(t *testing.T) {
 	after, ok := h.leader.NeededLog()
 	assert.True(t, ok)
 	assert.Equal(t, q.Last, after)
-	h.leader.LogAnswer(q, answer)
+	h.leader.LogQueryResult(q, answer)
 	m := h.leader.Ready().Messages
 	assert.Equal(t, proto.PacketDiff, m[0].Packet.Type)
 	assert.Equal(t, m[2].Packet.Zxid, m[1].LogThrough+1)
@@ -71,13 +71,13 @@ func TestLearnerIsFull(t *testing.T) {
 	for _, kind := range []proto.PacketType{proto.PacketLeaderInfo, proto.PacketDiff, proto.PacketNewLeader} {
 		l.Recv(proto.QuorumPacket{Type: kind, Zxid: start})
 	}
-	for z := start + 1; !l.Full(); z++ {
+	for z := start + 1; !l.ReceiveBufferFull(); z++ {
 		require.LessOrEqual(t, z.Counter(), uint32(101), "no limit")
 		l.Recv(proto.QuorumPacket{Type: proto.PacketProposal, Zxid: z, Data: data})
 	}
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	r := l.Ready()
-	assert.False(t, l.Full(), "full")
+	assert.False(t, l.ReceiveBufferFull(), "full")
 	assert.NoError(t, r.Ended, "full")
 }
 
@@ -105,13 +105,13 @@ func TestRoundsEndDespiteLatency(t *testing.T) {
 	m.LinkUp(1)
 	m.Recv(1, proto.QuorumPacket{Type: proto.PacketObserverInfo, Data: data})
 	m.Recv(1, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: z})
-	m.Sent(1)
+	m.BatchSent(1)
 	write()
 	m.Recv(1, proto.QuorumPacket{Type: proto.PacketAck, Zxid: proto.MakeZxid(1, 0)})
 	for round := proto.Millis(1); !m.peers.get(1).upToDate; round++ {
 		require.LessOrEqual(t, round, proto.Millis(10), "the rounds do not end")
 		sent := z
-		m.Sent(1)
+		m.BatchSent(1)
 		write()
 		m.Tick(round * timing.Tick)
 		m.Recv(1, proto.QuorumPacket{Type: proto.PacketProgress, Zxid: sent})
@@ -140,8 +140,8 @@ func TestSyncDuringReconfig(t *testing.T) {
 			Reconfig:  true,
 			Timing:    Timing{Tick: 100, InitLimit: 5, SyncLimit: 5},
 		}, 0)
-		l.Wrote(AcceptEpoch)
-		l.Wrote(EnterEpoch)
+		l.DiskWriteDone(AcceptEpoch)
+		l.DiskWriteDone(EnterEpoch)
 		require.NoError(t, l.Propose(Proposal{Txn: Txn{Zxid: l.NextZxid()}}))
 		next := *config
 		next.Version = l.NextZxid()

@@ -92,7 +92,7 @@ func TestSyncLimits(t *testing.T) {
 		}
 		l.LinkUp(id)
 		l.Recv(id, p)
-		l.Wrote(AcceptEpoch)
+		l.DiskWriteDone(AcceptEpoch)
 		l.Recv(id, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: z, Data: proto.AppendInt32(nil, 0)})
 	}
 	old, current := proto.Zxid(0), proto.MakeZxid(1, 1)
@@ -214,18 +214,18 @@ func TestLogIsNotSentThroughTheStartOfAnEpoch(t *testing.T) {
 		l.LinkUp(id)
 		l.Recv(id, packet(proto.PacketFollowerInfo, 0, info.Append(nil)...))
 	}
-	l.Wrote(AcceptEpoch)
+	l.DiskWriteDone(AcceptEpoch)
 	l.Recv(2, packet(proto.PacketAckEpoch, oldLast, proto.AppendInt32(nil, 1)...))
 	l.Recv(3, packet(proto.PacketAckEpoch, oldLast-2, proto.AppendInt32(nil, 1)...))
 	query := LogQuery{ID: 3, Last: oldLast - 2, Max: oldLast}
 	assert.Equal(t, []LogQuery{query}, l.Ready().Queries, "queries")
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	l.Recv(2, packet(proto.PacketAck, newEpoch))
 	assert.ErrorIs(t, l.Propose(Proposal{Txn: txn(newEpoch + 1)}), nil, "proposal")
 	l.Synced(newEpoch + 1)
 	assert.True(t, l.Ready().Serving, "serves")
 
-	l.LogAnswer(query, LogAnswer{Prev: oldLast - 2, Next: oldLast - 1, Through: oldLast})
+	l.LogQueryResult(query, LogAnswer{Prev: oldLast - 2, Next: oldLast - 1, Through: oldLast})
 	assert.Equal(t, proto.PacketSnap, l.Ready().Messages[0].Packet.Type, "first packet")
 }
 
@@ -264,17 +264,17 @@ func TestLogAnswer(t *testing.T) {
 		info := proto.LearnerInfo{ServerID: 2, ProtocolVersion: proto.QuorumProtocolVersion}
 		l.LinkUp(2)
 		l.Recv(2, proto.QuorumPacket{Type: proto.PacketFollowerInfo, Data: info.Append(nil)})
-		l.Wrote(AcceptEpoch)
+		l.DiskWriteDone(AcceptEpoch)
 		l.Recv(2, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: z(2), Data: proto.AppendInt32(nil, 1)})
 		query := LogQuery{2, z(2), z(8)}
 		if got := l.Ready().Queries; !slices.Equal(got, []LogQuery{query}) {
 			t.Fatalf("asks %+v, want %+v", got, query)
 		}
-		l.LogAnswer(LogQuery{ID: 2, Last: z(1)}, c.answer) // from an older link
+		l.LogQueryResult(LogQuery{ID: 2, Last: z(1)}, c.answer) // from an older link
 		assert.Empty(t, l.Ready().Messages, "accepted the answer to another query")
-		l.LogAnswer(query, c.answer)
+		l.LogQueryResult(query, c.answer)
 		assert.Equal(t, c.want, l.Ready().Messages[0].Packet.Type, "%+v", c.answer)
-		l.LogAnswer(query, c.answer)
+		l.LogQueryResult(query, c.answer)
 		assert.Empty(t, l.Ready().Messages, "answered twice")
 	}
 }
@@ -289,7 +289,7 @@ func TestLinkReplaced(t *testing.T) {
 	join := func(last proto.Zxid) {
 		l.LinkUp(2)
 		l.Recv(2, hello)
-		l.Wrote(AcceptEpoch)
+		l.DiskWriteDone(AcceptEpoch)
 		l.Recv(2, proto.QuorumPacket{Type: proto.PacketAckEpoch, Zxid: last, Data: proto.AppendInt32(nil, -1)})
 	}
 	join(0)
@@ -384,8 +384,8 @@ func TestOnlyVoterMoves(t *testing.T) {
 		Reconfig:  true,
 		Timing:    Timing{Tick: 100, InitLimit: 5, SyncLimit: 5},
 	}, 0)
-	l.Wrote(AcceptEpoch)
-	l.Wrote(EnterEpoch)
+	l.DiskWriteDone(AcceptEpoch)
+	l.DiskWriteDone(EnterEpoch)
 	l.Ready()
 	z := l.NextZxid()
 	for i, c := range []*quorum.Config{config(z, "b"), nil} {

@@ -33,7 +33,7 @@ func etcdSnapshot(t *testing.T, keys int) string {
 		require.NoError(t, err)
 		require.NoError(t, r.Err)
 	}
-	memory.Commit(s.ForceTake())
+	memory.Commit(s.ForceTakeBatch())
 	var b bytes.Buffer
 	err = etcdfile.Send(memory.View(), t.TempDir(), nil, func(file io.Reader, _ int64) error {
 		_, err := b.ReadFrom(file)

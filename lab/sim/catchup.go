@@ -33,7 +33,7 @@ func (l *link) reportSent() {
 	h := l.h
 	h.later(max(0, l.freeAt-h.w.now), func() {
 		if h.links[l.id-1] == l {
-			h.input(func() { h.m.Sent(l.id) })
+			h.input(func() { h.m.BatchSent(l.id) })
 		}
 	})
 }
@@ -81,6 +81,6 @@ func (l *link) reportReceiving(until Time) {
 
 // purge removes the old snapshots and logs that no learner needs.
 func (h *Host) purge() error {
-	h.store.Keep(h.m.NeededLog())
+	h.store.RetainLogsAfter(h.m.NeededLog())
 	return h.store.Purge(storage.MinRetain)
 }

@@ -124,7 +124,7 @@ func (c *clientConn) reasonToClose(cl *client) string {
 		return "no lease"
 	case !isGlobal && (isSilent || h.w.check.closed[c.rc.Session]):
 		return "the session has ended"
-	case h.w.check.orderedToEnd[cl.session] && h.rep.Orders().Ends(cl.session):
+	case h.w.check.orderedToEnd[cl.session] && h.rep.AdminActions().Ends(cl.session):
 		return "the end of the session is ordered"
 	case h.mayLoseKeeper():
 		return "a server lacks Keeper's dialect"

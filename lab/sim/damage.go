@@ -106,7 +106,7 @@ func (h *Host) keepMark() bool {
 // syncMark makes the mark durable now and then.
 func (h *Host) syncMark() {
 	h.later(Second, func() {
-		err := h.store.SyncMark()
+		err := h.store.SyncHistoryEnd()
 		if errors.Is(err, vfs.ErrCrashed) {
 			h.handleDiskError(err)
 			return

@@ -79,7 +79,7 @@ func (h *Host) takeWrites() (report func()) {
 		j.write = h.writes[0]
 		h.writes = withoutFirst(h.writes)
 		if j.write.Kind == zab.InstallSnapshot {
-			j.img, j.tail = h.m.Staged(), h.m.StagedTail()
+			j.img, j.tail = h.m.ReceivedSnapshot(), h.m.ReceivedSnapshotTail()
 			j.received, h.staged = h.staged, nil
 			tree, _ := h.m.TreeState()
 			j.diverged = tree.Differs()
@@ -130,7 +130,7 @@ func (h *Host) wrote(j *job) {
 		h.m.CannotTruncate()
 		return
 	}
-	h.m.Wrote(j.state)
+	h.m.DiskWriteDone(j.state)
 	if j.received != nil {
 		h.discardEtcd(h.etcd)
 		h.etcd = j.received

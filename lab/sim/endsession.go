@@ -30,7 +30,7 @@ func (w *World) orderSessionEnd(r random, h *Host) {
 // checkCutOff checks that no connection has a session whose end the server knows to be ordered.
 // A handshake that waits for the leader does not have its session yet.
 func (h *Host) checkCutOff() {
-	for _, s := range h.rep.Orders().Sessions {
+	for _, s := range h.rep.AdminActions().Sessions {
 		_, exists := h.rep.Sessions().Timeout(s)
 		for c := range h.rep.Conns {
 			if exists && c.Session == s {

@@ -12,7 +12,7 @@ import (
 func (h *Host) commitEtcd(b *mvcc.Batch) {
 	if b != nil {
 		_ = h.etcd.Storage.Commit(b) // memory does not fail
-		h.etcd.Store.Stored(b)
+		h.etcd.Store.BatchCommitted(b)
 	}
 }
 
@@ -42,7 +42,7 @@ func (h *Host) storeEtcd() {
 		store.CompactStep(1 + h.w.intn(4))
 	}
 	if h.w.chance(2) {
-		h.commitEtcd(store.Take())
+		h.commitEtcd(store.TakeBatch())
 	}
 	if h.rep.EtcdHub().Lagging() > 0 && h.w.chance(3) {
 		h.catchUp()
@@ -60,7 +60,7 @@ func (h *Host) syncEtcd() error {
 	if h.etcd == nil {
 		return nil
 	}
-	for b := h.etcd.Store.ForceTake(); b != nil; b = h.etcd.Store.ForceTake() {
+	for b := h.etcd.Store.ForceTakeBatch(); b != nil; b = h.etcd.Store.ForceTakeBatch() {
 		h.commitEtcd(b)
 	}
 	return h.history.Keys.Sync(h.etcd)

@@ -86,9 +86,9 @@ func (w *World) checkEtcd(members []*Host) {
 }
 
 func storeAll(memory *mvcc.Memory, store *mvcc.Store) {
-	if b := store.Take(); b != nil {
+	if b := store.TakeBatch(); b != nil {
 		memory.Commit(b)
-		store.Stored(b)
+		store.BatchCommitted(b)
 	}
 }
 

@@ -219,7 +219,7 @@ func (h *Host) sendEtcdEvents() {
 // ReadLater postpones the reading of values, as a server does.
 func (op *etcdOp) ReadLater(values *mvcc.Values) { op.unread = values }
 
-// finishEtcd handles the result of a call. For a read it reads the key space after the read point.
+// finishEtcd handles the result of a call. For a read it reads the key space after the read index.
 func (h *Host) finishEtcd(op *etcdOp) {
 	c := &h.w.etcd
 	err := op.call.Err

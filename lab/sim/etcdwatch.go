@@ -111,7 +111,7 @@ func (w *World) finishWatches() {
 			for _, other := range w.etcd.watchers {
 				x.rep.EtcdHub().Unblock(other.stream)
 			}
-			x.host.commitEtcd(x.rep.Etcd().Take())
+			x.host.commitEtcd(x.rep.Etcd().TakeBatch())
 			x.host.catchUp()
 			w.RunUntil(w.now + 10*Millisecond)
 		}

@@ -211,7 +211,7 @@ func star(t testing.TB) {
 		s.Cut(hub.node, leader.node)
 		hub.start()
 		s.RunUntil(s.now + 3*Second)
-		if ahead := hub.m.Obstacle().Ahead; ahead.Len() != 3 {
+		if ahead := hub.m.StandBackReason().Ahead; ahead.Len() != 3 {
 			t.Fatalf("the hub finds the servers %v ahead: %s", ahead, s.describe())
 		}
 		s.finish()

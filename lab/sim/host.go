@@ -81,7 +81,7 @@ type Host struct {
 	store   *storage.Store
 	rep     *replica.Replica
 	m       *replica.Member
-	voting  replica.Voting // as on the disk
+	voting  replica.VotingRecord // as on the disk
 
 	role         proto.PeerState
 	roleChanges  int // number of role changes

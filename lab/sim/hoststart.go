@@ -176,7 +176,7 @@ func (h *Host) restore() (d replica.Disk, err error) {
 	if err != nil {
 		return d, err
 	}
-	h.rep, h.etcd, h.voting = r.Replica, r.Keys, r.Disk.Voting
+	h.rep, h.etcd, h.voting = r.Replica, r.Keys, r.Disk.VotingRecord
 	h.checkRecovered(r)
 	return r.Disk, nil
 }

@@ -38,11 +38,11 @@ func spoiled(h *Host) bool {
 	return found
 }
 
-func (s keyScript) awaitKeys(want replica.KeyState, hosts ...*Host) {
+func (s keyScript) awaitKeys(want replica.ComparisonResult, hosts ...*Host) {
 	s.t.Helper()
 	s.await(fmt.Sprint("key state ", want), func() bool {
 		return !slices.ContainsFunc(hosts, func(h *Host) bool {
-			return !h.m.Serving() || h.m.KeyState() != want
+			return !h.m.Serving() || h.m.KeyComparison() != want
 		})
 	})
 }

@@ -91,7 +91,7 @@ func (h *Host) dial(leader proto.ServerID, term int, until, delay Time) {
 	o := w.host(leader)
 	needsLeader := w.o.EtcdUsers > 0 // observer masters do not serve the etcd API
 	if h.role == proto.Observing && w.o.ObserverMasters && !needsLeader {
-		if master := w.hosts[w.intn(len(w.hosts))]; master != h && !h.m.Silent(master.id) {
+		if master := w.hosts[w.intn(len(w.hosts))]; master != h && !h.m.IsUnresponsive(master.id) {
 			o = master
 		}
 	}
@@ -355,7 +355,7 @@ func (h *Host) queryLog(q zab.LogQuery) {
 		if !h.handleDiskError(err) {
 			return
 		}
-		h.input(func() { h.m.LogAnswer(q, zab.LogAnswer(span)) })
+		h.input(func() { h.m.LogQueryResult(q, zab.LogAnswer(span)) })
 	})
 }
 

@@ -62,7 +62,7 @@ func (h *Host) runMember() {
 		h.w.recordFailure("server %d: %v", h.id, err)
 		return
 	}
-	if h.m.KeyState().Differs() && !h.w.keysMayDiffer {
+	if h.m.KeyComparison().Differs() && !h.w.keysMayDiffer {
 		h.w.recordFailure("server %d has found that its etcd keys differ", h.id)
 	}
 	if tree, _ := h.m.TreeState(); tree.Differs() && !h.w.treesMayDiffer {
@@ -75,10 +75,10 @@ func (h *Host) runMember() {
 	h.answerEtcd()
 	h.checkNothingIsOwed()
 	if h.rep.MustSweep() {
-		h.rep.Sweep()
+		h.rep.RemoveClosedWatches()
 		h.scheduleRun()
 	}
-	if v := h.m.Voting(); v != h.voting {
+	if v := h.m.VotingRecord(); v != h.voting {
 		h.voting = v
 		if !h.handleDiskError(voting.Save(h.store, v)) {
 			return

@@ -41,7 +41,7 @@ func (s *script) put() {
 	s.RunUntil(s.now + Second/2)
 	for _, h := range s.hosts {
 		if h.up {
-			h.commitEtcd(h.etcd.Store.Take())
+			h.commitEtcd(h.etcd.Store.TakeBatch())
 		}
 	}
 }

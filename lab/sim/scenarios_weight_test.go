@@ -53,7 +53,7 @@ func weightlessVotersAhead(t testing.TB) {
 	s.HealAll()
 	leader.start()
 	s.RunUntil(s.now + 5*Second)
-	if got, want := leader.m.Obstacle().Ahead, quorum.NewSet(1, 2); !got.Equal(want) {
+	if got, want := leader.m.StandBackReason().Ahead, quorum.NewSet(1, 2); !got.Equal(want) {
 		t.Fatalf("server 3 finds the servers %v ahead, want %v: %s", got, want, s.describe())
 	}
 

@@ -224,7 +224,7 @@ func (p *authPair) step(user string, request ours.Message) {
 	}
 	p.compare()
 	if p.IntN(30) == 0 {
-		p.storage.Commit(p.store.ForceTake())
+		p.storage.Commit(p.store.ForceTakeBatch())
 		p.open()
 	}
 }

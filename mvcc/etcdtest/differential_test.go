@@ -206,7 +206,7 @@ func (p *pair) persist() {
 		p.store.CompactStep(p.g.IntN(6))
 	}
 	if p.g.oneIn(3) {
-		if b := p.store.Take(); b != nil {
+		if b := p.store.TakeBatch(); b != nil {
 			p.uncommitted = append(p.uncommitted, b)
 		}
 	}
@@ -214,10 +214,10 @@ func (p *pair) persist() {
 		b := p.uncommitted[0]
 		p.uncommitted = p.uncommitted[1:]
 		p.commit(b)
-		p.store.Stored(b)
+		p.store.BatchCommitted(b)
 	}
 	if p.g.oneIn(200) {
-		for _, b := range append(p.uncommitted, p.store.Take()) {
+		for _, b := range append(p.uncommitted, p.store.TakeBatch()) {
 			if b != nil {
 				p.commit(b)
 			}

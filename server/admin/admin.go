@@ -40,17 +40,17 @@ const (
 type Node interface {
 	backup.Source
 	ID() proto.ServerID
-	Incidents() *journal.Journal
+	Journal() *journal.Journal
 	// TransferLeadership makes another voter the leader. With [proto.NoServer], this server
 	// chooses one. It returns the leader that this server knows afterwards, even with an error.
 	TransferLeadership(ctx context.Context, to proto.ServerID) (proto.ServerID, error)
 	// ShedConnections closes each connection with a probability in percent, and returns how many it
 	// has closed. The sessions stay.
 	ShedConnections(percentage int) int
-	// Order returns when this server obeys the order, and records an event. A refusal is an error.
-	Order(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
-	// Orders returns the limits that apply now, and the sessions that are about to end.
-	Orders() adminaction.List
+	// AdminAction returns when this server obeys the order, and records an event. A refusal is an error.
+	AdminAction(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
+	// AdminActions returns the limits that apply now, and the sessions that are about to end.
+	AdminActions() adminaction.List
 	// SessionOf returns the owner of an ephemeral node.
 	SessionOf(path string) (proto.SessionID, error)
 }

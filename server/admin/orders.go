@@ -45,7 +45,7 @@ func giveOrder(c *commands, r *request, action adminaction.Action) reply {
 	if query.Has("dry_run") {
 		req.DryRun, r.visit.Event.Operation = true, ""
 	}
-	a, err := c.Node.Order(r.Context(), req, r.visit.Caller())
+	a, err := c.Node.AdminAction(r.Context(), req, r.visit.Caller())
 	if err != nil {
 		return reply{code: http.StatusConflict, err: err.Error()}
 	}
@@ -81,7 +81,7 @@ func serverIDs(ids []proto.ServerID) (out list) {
 
 func listOrders(c *commands, _ *request) reply {
 	var limits, sessions list
-	all := c.Node.Orders()
+	all := c.Node.AdminActions()
 	for _, l := range all.Limits {
 		limits = append(limits, describeLimit(l))
 	}

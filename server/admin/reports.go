@@ -141,7 +141,7 @@ func eventsOf(node Node) reportFunc {
 		if err != nil {
 			return nil, err
 		}
-		answer := node.Incidents().Answer(node.ID(), q, view.Znodes, view.Keys)
+		answer := node.Journal().Answer(node.ID(), q, view.Znodes, view.Keys)
 		answer.HideSessions(view.Sessions)
 		return answer, nil
 	}

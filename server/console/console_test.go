@@ -97,7 +97,7 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 		RequestTimeout: time.Minute,
 		Audit:          f.Server.AuditLog(),
 		Limits:         f.Server.Limits(),
-		Turns:          f.Server.Turns(),
+		Admission:      f.Server.Admission(),
 		Traffic:        f.Server.Traffic(),
 	})
 	require.NoError(t, err)

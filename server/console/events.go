@@ -73,7 +73,7 @@ func (c *console) events(r *request, in *eventsQuery) (any, error) {
 		}
 	}
 	others, notes := askOthers[journal.Answer](c, r, journal.Path+"?"+q.Encode(), maxEventsSize)
-	own := c.Server.Incidents().Answer(c.Server.ID(), q, r.view.Znodes, r.view.Keys)
+	own := c.Server.Journal().Answer(c.Server.ID(), q, r.view.Znodes, r.view.Keys)
 	own.HideSessions(r.view.Sessions)
 	answers := []journal.Answer{own}
 	notes = addNotes(notes, "", own.Withheld)

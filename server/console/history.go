@@ -157,7 +157,7 @@ func (c *console) writers(r *request, only ...string) dump.ClientSource {
 	return func(context.Context) (found []journal.Entry, gaps []string) {
 		q := journal.Query{Kinds: []journal.Kind{journal.Session}, Sessions: only}
 		others, notes := askOthers[journal.Answer](c, r, journal.Path+"?"+q.Encode(), maxEventsSize)
-		answers := []journal.Answer{c.Server.Incidents().Answer(c.Server.ID(), q, nil, nil)}
+		answers := []journal.Answer{c.Server.Journal().Answer(c.Server.ID(), q, nil, nil)}
 		for _, o := range others {
 			answers, notes = append(answers, *o.answer), addNotes(notes, o.server, o.answer.Withheld)
 		}

@@ -141,7 +141,7 @@ func (tb tab) stopClient() {
 	tb.press("Remove…")
 	tb.press("Remove")
 	tb.awaitText("#result", "Rate limit removed")
-	assert.Empty(tb.t, tb.Server.Orders().Limits)
+	assert.Empty(tb.t, tb.Server.AdminActions().Limits)
 
 	id := tb.zk.SessionID().String()
 	tb.navigate("sessions/" + id)

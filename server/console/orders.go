@@ -47,7 +47,7 @@ func (c *console) order(action adminaction.Action) func(*request, *map[string]st
 			return nil, fail(http.StatusBadRequest, err.Error())
 		}
 		r.visit.Event.Target = req.Target()
-		answer, err := c.Server.Order(r.ctx, req, r.visit.Caller())
+		answer, err := c.Server.AdminAction(r.ctx, req, r.visit.Caller())
 		if err != nil {
 			c.Guard.Record(r.visit, audit.Failure)
 			return nil, fail(http.StatusConflict, err.Error())

@@ -39,7 +39,7 @@ func TestOrdersNeedAnAdministratorOnThisSite(t *testing.T) {
 			f.want(h, name, in, 403)
 		}
 	}
-	assert.Empty(t, f.Server.Orders().Limits)
+	assert.Empty(t, f.Server.AdminActions().Limits)
 
 	f.want(asOwner, "order/limit", nil, 400, "an address or an identity")
 	f.want(asOwner, "order/end", object{"session": "0x7"}, 409)

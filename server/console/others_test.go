@@ -105,7 +105,7 @@ func TestHandshakeWithHangingMemberEnds(t *testing.T) {
 
 func TestExpiriesDoNotHideTheirCause(t *testing.T) {
 	f := start(t)
-	j := f.Server.Incidents()
+	j := f.Server.Journal()
 	j.Record(journal.Event{Kind: journal.Election, Text: "the cause"})
 	for range eventsAsked {
 		j.Record(journal.Event{Kind: journal.SessionExpired, Text: "expired"})

@@ -23,7 +23,7 @@ type outage struct {
 // currentOutage returns the outage or nil, and the problems that it does not describe.
 func (c *console) currentOutage(s *status.Server) (*outage, []string) {
 	q := journal.Query{Kinds: []journal.Kind{journal.Election}, Limit: 1}
-	last := c.Server.Incidents().Answer(c.Server.ID(), q, nil, nil).Events
+	last := c.Server.Journal().Answer(c.Server.ID(), q, nil, nil).Events
 	if len(last) == 0 || last[0].Facts["ongoing"] == "" {
 		return nil, s.Problems
 	}

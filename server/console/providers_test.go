@@ -59,7 +59,7 @@ func TestHistoryShowsChildren(t *testing.T) {
 }
 
 func (f *fixture) recordExpiry() {
-	f.Server.Incidents().Record(journal.Event{
+	f.Server.Journal().Record(journal.Event{
 		Kind:  journal.SessionExpired,
 		Text:  "it loses 11 ephemeral nodes: " + journal.List([]string{providerPath(20880)}, 11),
 		Paths: []string{providerPath(20880)},

@@ -89,7 +89,7 @@ func (c *console) sessions(r *request, in *struct{ Text string }) (any, error) {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.ID, b.ID))
 	}}
 	first.size = func(e sessionEntry) int { return len(e.Client) }
-	ordered, isWhole := c.Server.Orders(), wholeAddress(in.Text)
+	ordered, isWhole := c.Server.AdminActions(), wholeAddress(in.Text)
 	for id, e := range all {
 		e.ID, e.Ending = id.String(), ordered.Ends(id)
 		if strings.Contains(e.ID, in.Text) || (strings.Contains(e.Client, in.Text) && isWhole(e.Client)) {

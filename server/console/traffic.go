@@ -62,7 +62,7 @@ func (c *console) traffic(r *request, in *trafficQuery) (any, error) {
 	out := trafficAnswer{Summary: summary, Busiest: summary.Busiest(in.Order), Notes: notes}
 	// Limits name the clients of both APIs. The state of a server that hangs cannot be read.
 	if r.view.Znodes == nil && c.Server.Server().Serving {
-		out.Limits = c.Server.Orders().Limits
+		out.Limits = c.Server.AdminActions().Limits
 	}
 	return out, nil
 }

@@ -107,12 +107,12 @@ func (d *Daemon) openEtcd(keeper *etcdauth.Keeper) (*etcdAPI, error) {
 		CORS:            c.CORS,
 		HostNames:       etcdHostNames(httpaccess.Names(d.cfg), flags),
 		Limits:          s.Limits(),
-		Turns:           s.Turns(),
+		Admission:       s.Admission(),
 		Traffic:         s.Traffic(),
 		MaxUnread:       memory.Current().ForResponses(),
 		Audit:           s.AuditLog(),
-		Incidents: gateway.Incidents{
-			Journal:   s.Incidents(),
+		JournalOptions: gateway.JournalOptions{
+			Journal:   s.Journal(),
 			SlowAfter: d.cfg.Log.SlowRequest,
 			Explain:   s.ExplainEtcdCall,
 		},

@@ -36,7 +36,7 @@ func TestEventsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- d.Run(t.Context()) }()
 	t.Cleanup(func() { <-done })
-	j := d.server.Incidents()
+	j := d.server.Journal()
 	j.Record(journal.Event{Kind: journal.Link, Text: "link"})
 	j.Record(journal.Event{Kind: journal.Limit, Text: "znode"})
 	j.Record(journal.Event{Kind: journal.Limit, Text: "key", Etcd: true})

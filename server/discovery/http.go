@@ -102,7 +102,7 @@ func (h *handler) poll(
 		return
 	}
 	if q.consistent {
-		if err := h.c.source.ReadPoint(r.Context()); err != nil {
+		if err := h.c.source.ReadIndex(r.Context()); err != nil {
 			problem := "cannot confirm the state with a quorum: " + err.Error()
 			http.Error(w, problem, http.StatusInternalServerError)
 			return

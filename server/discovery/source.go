@@ -26,6 +26,6 @@ type Source interface {
 	// FirstSync returns the value of Changes when the server first synchronised with a leader after
 	// its start, or false if it has not.
 	FirstSync() (changes uint64, ok bool)
-	// ReadPoint returns when everything that was committed before the call has been applied.
-	ReadPoint(ctx context.Context) error
+	// ReadIndex returns when everything that was committed before the call has been applied.
+	ReadIndex(ctx context.Context) error
 }

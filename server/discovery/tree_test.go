@@ -131,7 +131,7 @@ func (tt *testTree) setLeaderLost(at time.Time) {
 
 func (tt *testTree) FirstSync() (uint64, bool) { return tt.syncedAt, !tt.unsynced }
 
-func (tt *testTree) ReadPoint(context.Context) error { return nil }
+func (tt *testTree) ReadIndex(context.Context) error { return nil }
 
 // unchangedTree hides the changes of a testTree from its watcher, so that a test can read it a
 // second time.

@@ -20,7 +20,7 @@ const longSelection = time.Millisecond
 // clientOf returns the connection of a call as the scheduler knows it. It returns nil if clients
 // take no turns, or if the call has no connection.
 func (s *Server) clientOf(ctx context.Context) *admission.Client {
-	if s.Turns == nil {
+	if s.Admission == nil {
 		return nil
 	}
 	r, ok := ctx.Value(reservationKey{}).(*budget.Reservation)
@@ -30,7 +30,7 @@ func (s *Server) clientOf(ctx context.Context) *admission.Client {
 	if r == nil {
 		return nil
 	}
-	return &r.Conn().Turns
+	return &r.Conn().Admission
 }
 
 // work is the making of one answer. When that has become costly, it goes on only in turns.
@@ -43,9 +43,9 @@ type work struct {
 }
 
 func (s *Server) startWork(ctx context.Context) work {
-	w := work{ctx: ctx, turns: s.Turns, client: s.clientOf(ctx)}
+	w := work{ctx: ctx, turns: s.Admission, client: s.clientOf(ctx)}
 	if w.client != nil {
-		w.reading = s.Turns.NewReading(w.client)
+		w.reading = s.Admission.NewReading(w.client)
 	}
 	return w
 }
@@ -110,7 +110,7 @@ func (s *Server) selectInTurn(
 ) error {
 	w := s.startWork(ctx)
 	defer w.reading.Pause()
-	if w.client != nil && s.Turns.IsBusy(w.client) {
+	if w.client != nil && s.Admission.IsBusy(w.client) {
 		if err := w.awaitAdmission(); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (s *Server) selectInTurn(
 		start := time.Since(processStart)
 		err := f(state)
 		if w.client != nil && time.Since(processStart)-start >= longSelection {
-			s.Turns.MarkBusy(w.client)
+			s.Admission.MarkBusy(w.client)
 		}
 		return err
 	})
@@ -163,7 +163,7 @@ func (s *Server) selectMore(
 		return status.FromContextError(err).Err()
 	}
 	if client := s.clientOf(ctx); client != nil {
-		s.Turns.MarkBusy(client)
+		s.Admission.MarkBusy(client)
 	}
 	return s.read(ctx, r, step)
 }

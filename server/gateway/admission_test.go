@@ -17,9 +17,9 @@ import (
 func TestOnlyLargeAnswersWaitForATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{unread: budget.New(DefaultMaxUnread, nil)}
-		s.Turns = admission.New(1)
-		s.Turns.Served(new(admission.Client))
-		other := s.Turns.NewReading(new(admission.Client))
+		s.Admission = admission.New(1)
+		s.Admission.Served(new(admission.Client))
+		other := s.Admission.NewReading(new(admission.Client))
 		require.NoError(t, other.Continue(t.Context()))
 		defer other.Pause()
 		s.MaxUnread = DefaultMaxUnread

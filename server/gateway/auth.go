@@ -37,7 +37,7 @@ type Authenticator interface {
 	// Node.Read.
 	Identify(ctx context.Context) (user string, revision uint64, err error)
 
-	// Authenticate checks a password and makes a token. It gets a read point, compares the password
+	// Authenticate checks a password and makes a token. It gets a read index, compares the password
 	// outside the log, and proposes an InternalAuthenticateRequest. It starts again if the
 	// permissions have changed meanwhile. The caller fills in the header. Errors are
 	// ErrGRPCAuthNotEnabled, ErrGRPCAuthFailed and those of [Node].

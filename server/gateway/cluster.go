@@ -48,7 +48,7 @@ func (s *clusterServer) MemberList(
 	ctx context.Context, r *pb.MemberListRequest,
 ) (*pb.MemberListResponse, error) {
 	if r.Linearizable {
-		if err := s.readPoint(ctx); err != nil {
+		if err := s.readIndex(ctx); err != nil {
 			return nil, err
 		}
 		s.locate(ctx)
@@ -78,7 +78,7 @@ func (s *clusterServer) add(
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := s.readPoint(ctx); err != nil { // an old configuration could lead to an id in use
+	if err := s.readIndex(ctx); err != nil { // an old configuration could lead to an id in use
 		return nil, err
 	}
 	s.locate(ctx)

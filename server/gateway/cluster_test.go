@@ -15,10 +15,10 @@ import (
 	"zebu/test/harness/must"
 )
 
-// laggingNode learns at a read point that server 3 has joined.
+// laggingNode learns at a read index that server 3 has joined.
 type laggingNode struct{ *gatewaytest.Node }
 
-func (n laggingNode) ReadPoint(ctx context.Context) error {
+func (n laggingNode) ReadIndex(ctx context.Context) error {
 	return errorOf(n.Reconfigure(ctx, "server.3=192.0.2.3:2888:3888;2181", ""))
 }
 

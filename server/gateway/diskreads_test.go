@@ -39,9 +39,9 @@ func (n *diskNode) Propose(
 	}
 	n.zxid++
 	result, values, err := n.store.StartApply(n.zxid, body)
-	if b := n.store.Take(); b != nil {
+	if b := n.store.TakeBatch(); b != nil {
 		n.memory.Commit(b)
-		n.store.Stored(b)
+		n.store.BatchCommitted(b)
 	}
 	return result, values, err
 }

@@ -4,7 +4,7 @@
 // It has the same services, limits, error codes and error texts as etcd 3.6,
 // and RangeStream from etcd 3.7. Package etcdtest compares it with etcd itself.
 //
-// The gateway checks requests ([mvcc.Check]), requests read points, proposes changes, and fills in
+// The gateway checks requests ([mvcc.Check]), requests read indexes, proposes changes, and fills in
 // response headers except for the revision. Package mvcc defines the records in the log and the
 // state. [Authenticator] handles users and roles.
 //

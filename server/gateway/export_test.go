@@ -30,7 +30,7 @@ func (s *Server) CheckBudgets() error {
 	if n := s.LargeEncodings(); n > 0 {
 		return fmt.Errorf("%d large encodings of events are kept", n)
 	}
-	for what, n := range s.Turns.InUse() {
+	for what, n := range s.Admission.InUse() {
 		if n != 0 {
 			return fmt.Errorf("the admission scheduler still counts %s: %d", what, n)
 		}

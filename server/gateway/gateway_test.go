@@ -36,7 +36,7 @@ type server struct {
 func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	t.Helper()
 	s := &server{}
-	o.Turns = admission.New(2)
+	o.Admission = admission.New(2)
 	s.checkBudgetsAtEnd(t)
 	s.Server, s.node, s.addr = gatewaytest.Serve(t, nodes, o)
 	return s
@@ -54,7 +54,7 @@ func (s *server) checkBudgetsAtEnd(t testing.TB) {
 // startInside is start without a socket, for the clock of package synctest.
 func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
 	t.Helper()
-	o.Node, o.Log, o.Turns = node, zap.NewNop(), cmp.Or(o.Turns, admission.New(2))
+	o.Node, o.Log, o.Admission = node, zap.NewNop(), cmp.Or(o.Admission, admission.New(2))
 	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
 	s.checkBudgetsAtEnd(t)

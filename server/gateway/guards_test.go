@@ -303,7 +303,7 @@ func testGuard(t *testing.T, trigger func(*guardRig)) {
 	g := &guardRig{t: t, turns: node.turns}
 	g.server = startInside(t, node, gateway.Options{
 		MaxUnread: guardLimit,
-		Turns:     node.turns,
+		Admission: node.turns,
 		SnapshotFile: func(_ mvcc.View, send func(io.Reader, int64) error) error {
 			return send(strings.NewReader(strings.Repeat("s", 400_000)), 400_000)
 		},

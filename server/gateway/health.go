@@ -48,7 +48,7 @@ func (s *Server) checkAlive(ctx context.Context) error {
 // tryRead does a read without a user.
 func (s *Server) tryRead(ctx context.Context, serializable bool) error {
 	if !serializable {
-		if err := s.readPoint(ctx); err != nil {
+		if err := s.readIndex(ctx); err != nil {
 			return err
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"zebu/proto"
 )
 
-// Incidents says how a [Server] records slow calls, and the clients of leases. The zero value
+// JournalOptions says how a [Server] records slow calls, and the clients of leases. The zero value
 // records nothing.
-type Incidents struct {
+type JournalOptions struct {
 	Journal   *journal.Journal
 	SlowAfter time.Duration // 0 means that no call is slow
 	// Explain returns the stages of a call that has just ended.
@@ -37,12 +37,12 @@ func (s *Server) recordCall(
 	if err != nil {
 		s.recordTooLarge(ctx, fullMethod, request, err)
 	}
-	limit, took := s.Incidents.SlowAfter, time.Since(processStart)-since
+	limit, took := s.JournalOptions.SlowAfter, time.Since(processStart)-since
 	if limit <= 0 || took < limit || mayTakeLong(fullMethod) {
 		return
 	}
 	client := clientOf(ctx)
-	s.Incidents.Journal.RecordFunc(journal.SlowRequest, client, func() journal.Event {
+	s.JournalOptions.Journal.RecordFunc(journal.SlowRequest, client, func() journal.Event {
 		method := fullMethod[strings.LastIndexByte(fullMethod, '/')+1:]
 		what, keys := describeRequest(request)
 		failure, users := "", s.usersOf(ctx)
@@ -51,7 +51,7 @@ func (s *Server) recordCall(
 		}
 		writes := auditedMethods[method] && !onlyReads(request)
 		in := journal.Slow("etcd "+method+what+" from "+journal.Who(client, users), failure,
-			s.Incidents.Explain(took, writes))
+			s.JournalOptions.Explain(took, writes))
 		in.Etcd, in.Users, in.Paths, in.Facts["operation"] = true, users, keys, method
 		return in
 	})
@@ -67,7 +67,7 @@ func mayTakeLong(fullMethod string) bool {
 
 func (s *Server) recordGrant(ctx context.Context, granted *pb.LeaseGrantResponse) {
 	client := clientOf(ctx)
-	s.Incidents.Journal.RecordFunc(journal.Lease, client, func() journal.Event {
+	s.JournalOptions.Journal.RecordFunc(journal.Lease, client, func() journal.Event {
 		users := s.usersOf(ctx)
 		return journal.Event{
 			Text: fmt.Sprintf("lease %016x with a TTL of %d s granted to %s",

@@ -24,7 +24,7 @@ type traits uint
 
 const (
 	isWrite   traits = 1 << iota // it changes the replicated state
-	isFresh                      // it needs a quorum, if only for a read point
+	isFresh                      // it needs a quorum, if only for a read index
 	isLocal                      // it reads this server's state, if only for the permissions
 	addsKeys                     // it needs space
 	usesKeys                     // it changes keys, leases or the history

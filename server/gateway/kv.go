@@ -96,7 +96,7 @@ func (s *kvServer) startRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.Re
 // selectRange selects the keys of a request that has been checked.
 func (s *kvServer) selectRange(ctx context.Context, r *pb.RangeRequest) (*mvcc.Read, error) {
 	if !r.Serializable {
-		if err := s.readPoint(ctx); err != nil {
+		if err := s.readIndex(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -191,7 +191,7 @@ func (s *kvServer) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, 
 
 func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	if !mvcc.Serializable(r) {
-		if err := s.readPoint(ctx); err != nil {
+		if err := s.readIndex(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -60,7 +60,7 @@ func (s *Server) awaitLeader(ctx context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
 	for {
-		if s.Node.ReadPoint(bounded) == nil || s.hasLeader() {
+		if s.Node.ReadIndex(bounded) == nil || s.hasLeader() {
 			return nil
 		}
 		if !sleep.For(bounded, leaderRetry) {

@@ -30,8 +30,8 @@ func startWithoutLeader(t *testing.T, o gateway.Options) (s *server, waiting fun
 	s.node.SetLeader(proto.NoServer)
 	return s, func() {
 		t.Helper()
-		// A call that waits for a leader requests a read point.
-		wait.Until(t, "a call waits for a leader", func() bool { return s.node.ReadPoints() > 0 })
+		// A call that waits for a leader requests a read index.
+		wait.Until(t, "a call waits for a leader", func() bool { return s.node.ReadIndexCalls() > 0 })
 	}
 }
 

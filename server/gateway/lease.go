@@ -176,7 +176,7 @@ func (s *leaseServer) LeaseTimeToLive(
 	if err := s.permit(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := s.readPoint(ctx); err != nil {
+	if err := s.readIndex(ctx); err != nil {
 		return nil, err
 	}
 	id := mvcc.LeaseID(r.ID)

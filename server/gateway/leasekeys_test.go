@@ -17,7 +17,7 @@ func TestLeaseKeysAreReadAfterAReadIndex(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{})
 	leases, ctx := pb.NewLeaseClient(s.dial(t)), testContext(t)
 	must.Get(leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: 1, TTL: 60}))(t)
-	before := s.node.ReadPoints()
+	before := s.node.ReadIndexCalls()
 	must.Get(leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1, Keys: true}))(t)
-	assert.Equal(t, before+1, s.node.ReadPoints(), "read indexes")
+	assert.Equal(t, before+1, s.node.ReadIndexCalls(), "read indexes")
 }

@@ -41,7 +41,7 @@ func (s *maintenanceServer) Alarm(
 		return nil, err
 	}
 	if r.Action == pb.AlarmRequest_GET {
-		if err := s.readPoint(ctx); err != nil {
+		if err := s.readIndex(ctx); err != nil {
 			return nil, err
 		}
 		resp := &pb.AlarmResponse{Header: s.header(), Alarms: s.alarms(r.Alarm)}

@@ -16,14 +16,14 @@ import (
 // goroutine.
 //
 // Errors for clients are gRPC status errors, those of etcd's rpctypes if it has a suitable one.
-// When a context ends, the error is that of the context. Propose, ReadPoint and Renew have their
+// When a context ends, the error is that of the context. Propose, ReadIndex and Renew have their
 // own timeout, which is as long as etcd's, and then return ErrGRPCTimeout. A context with a timeout
 // for each call would cost more than the calls do.
 type Node interface {
 	// Propose sends a change through the leader to the log. It returns the result of applying the
 	// change on this server. If the change was refused there, the Result contains the reason.
 	// If the response lacks values, the caller must fill them in and close them. So it can limit
-	// the memory of responses. With [Options.Turns], Propose finds the client in the context.
+	// the memory of responses. With [Options.Admission], Propose finds the client in the context.
 	//
 	// An error means that the outcome is unknown or that nothing was proposed. It is ErrGRPCTimeout
 	// or ErrGRPCNoLeader if there is no leader, and [mvcc.ErrUnknown] if the result was lost with
@@ -32,9 +32,9 @@ type Node interface {
 	//
 	// For a LeaseGrant, Propose fills in a missing lease id and enforces the minimum TTL.
 	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error)
-	// ReadPoint waits until this server has applied everything that any server had committed when
-	// ReadPoint was called.
-	ReadPoint(ctx context.Context) error
+	// ReadIndex waits until this server has applied everything that any server had committed when
+	// ReadIndex was called.
+	ReadIndex(ctx context.Context) error
 	// Read calls f with the state, which does not change until f returns. f must be fast, must not
 	// change the state and must not keep references to it. A [mvcc.Read] that f starts is finished
 	// outside.

@@ -48,7 +48,7 @@ func TestTimeToLiveIsRefusedLocally(t *testing.T) {
 	s := start(t, gatewaytest.Options{}, gateway.Options{Authenticator: prefixAuth{}})
 	_, err := pb.NewLeaseClient(s.dial(t)).LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: 1})
 	assert.ErrorIs(t, err, rpctypes.ErrGRPCUserEmpty)
-	assert.Zero(t, s.node.ReadPoints())
+	assert.Zero(t, s.node.ReadIndexCalls())
 }
 
 // Only this error makes a client log in again. After any other, its lease would expire.

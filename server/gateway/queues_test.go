@@ -33,7 +33,7 @@ func (n *turnsNode) Propose(
 func startWithTurns(t *testing.T) (*server, *turnsNode) {
 	clients := make(chan *admission.Client, 9)
 	node := &turnsNode{newNode(t, gatewaytest.Options{}), admission.New(1), clients}
-	return startInside(t, node, gateway.Options{Turns: node.turns}), node
+	return startInside(t, node, gateway.Options{Admission: node.turns}), node
 }
 
 // isAnswered makes a call in a goroutine. The channel has an element when it has succeeded.

@@ -32,7 +32,7 @@ func (s *kvServer) rangeStream(r *pb.RangeRequest, stream grpc.ServerStream) err
 	if err := mvcc.Check(r, s.MaxTxnOps); err != nil {
 		return err
 	}
-	if !mvcc.InParts(r) {
+	if !mvcc.CanStream(r) {
 		return unsupportedStreamError(r)
 	}
 	call := s.newReservation(stream.Context()).ForStreamedCall(sizeOf(r))

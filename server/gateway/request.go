@@ -142,10 +142,10 @@ func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
 	return err
 }
 
-// readPoint waits until this server has applied everything that was committed before the call.
-func (s *Server) readPoint(ctx context.Context) error {
+// readIndex waits until this server has applied everything that was committed before the call.
+func (s *Server) readIndex(ctx context.Context) error {
 	return s.retryRefused(ctx, func() error {
-		err := s.Node.ReadPoint(ctx)
+		err := s.Node.ReadIndex(ctx)
 		if err != nil && !etcdmetrics.IsRepeat(ctx) {
 			ctx = etcdmetrics.AsRepeat(ctx)
 		}

@@ -40,7 +40,7 @@ type cutOffNode struct {
 func (n *cutOffNode) Stalled() bool    { return n.stalls.Add(-1) >= 0 }
 func (n *cutOffNode) Responsive() bool { return true }
 
-func (n *cutOffNode) ReadPoint(context.Context) error {
+func (n *cutOffNode) ReadIndex(context.Context) error {
 	if n.refusals.Add(-1) >= 0 {
 		return errTryElsewhere
 	}
@@ -48,7 +48,7 @@ func (n *cutOffNode) ReadPoint(context.Context) error {
 }
 
 func (n *cutOffNode) Renew(ctx context.Context, _ mvcc.LeaseID) (int64, error) {
-	return 30, n.ReadPoint(ctx)
+	return 30, n.ReadIndex(ctx)
 }
 
 func (n *cutOffNode) Propose(
@@ -57,7 +57,7 @@ func (n *cutOffNode) Propose(
 	if !etcdmetrics.IsRepeat(ctx) {
 		n.proposals.Add(1)
 	}
-	if err := n.ReadPoint(ctx); err != nil {
+	if err := n.ReadIndex(ctx); err != nil {
 		return mvcc.Result{}, nil, err
 	}
 	return n.Node.Propose(ctx, r)
@@ -164,8 +164,8 @@ func TestLongAbsenceOfLeader(t *testing.T) {
 	s, _ := startWithoutLeader(t, gateway.Options{ElectionTimeout: 20 * time.Millisecond})
 	kv, ctx := pb.NewKVClient(s.dial(t)), clientv3.WithRequireLeader(testContext(t))
 	wait.Until(t, "a refusal without a wait", func() bool {
-		before := s.node.ReadPoints()
+		before := s.node.ReadIndexCalls()
 		_, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
-		return errors.Is(err, rpctypes.ErrGRPCNoLeader) && s.node.ReadPoints() == before
+		return errors.Is(err, rpctypes.ErrGRPCNoLeader) && s.node.ReadIndexCalls() == before
 	})
 }

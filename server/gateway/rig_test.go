@@ -104,8 +104,8 @@ func (n *faultyNode) MoveLeader(context.Context, proto.ServerID) error {
 	return err
 }
 
-func (n *faultyNode) ReadPoint(ctx context.Context) error {
-	_, err := ask(n, func() (any, error) { return nil, n.Node.ReadPoint(ctx) })
+func (n *faultyNode) ReadIndex(ctx context.Context) error {
+	_, err := ask(n, func() (any, error) { return nil, n.Node.ReadIndex(ctx) })
 	return err
 }
 

@@ -49,7 +49,7 @@ func (s *Server) selectionSize(ctx context.Context, request mvcc.Message) (n int
 			all, _ := state.Range(count)
 			n = all.GetCount()
 		})
-		if r.Limit > 0 && mvcc.InParts(r) {
+		if r.Limit > 0 && mvcc.CanStream(r) {
 			n = min(n, r.Limit)
 		}
 		n *= mvcc.SelectedKeyBytes(r)

@@ -51,7 +51,7 @@ func TestRefusedResponseIsAnEvent(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			j := journal.NewJournal(zap.NewNop())
 			defer j.Close()
-			o := gateway.Options{MaxUnread: 1 << 20, Incidents: gateway.Incidents{Journal: j}}
+			o := gateway.Options{MaxUnread: 1 << 20, JournalOptions: gateway.JournalOptions{Journal: j}}
 			s := startInside(t, newNode(t, gatewaytest.Options{}), o)
 			s.fill(t, "k", 25, 100_000)
 			kv := pb.NewKVClient(s.dial(t))

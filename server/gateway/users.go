@@ -24,7 +24,7 @@ func change[T mvcc.Message](
 		return resp, err
 	}
 	// A server that lags could accept a token whose password has been changed.
-	if err := s.readPoint(ctx); err != nil {
+	if err := s.readIndex(ctx); err != nil {
 		return resp, err
 	}
 	result, err := s.propose(ctx, r)
@@ -39,7 +39,7 @@ func query[T mvcc.Message](ctx context.Context, s *authServer, r mvcc.Message) (
 	var answer mvcc.Message
 	if s.Authenticator == nil {
 		answer, err = noUsers(r)
-	} else if err = s.readPoint(ctx); err == nil {
+	} else if err = s.readIndex(ctx); err == nil {
 		err = s.read(ctx, r, func(state *mvcc.Store) (err error) {
 			answer, err = s.Authenticator.Query(state, r)
 			return err

@@ -91,15 +91,15 @@ func advance(s *mvcc.Store, to proto.Zxid, commit func(*mvcc.Batch) error) error
 		if z%3 != 0 && z != to {
 			continue
 		}
-		b := s.Take()
+		b := s.TakeBatch()
 		if b == nil && z == to {
-			b = s.ForceTake()
+			b = s.ForceTakeBatch()
 		}
 		if b != nil {
 			if err := commit(b); err != nil {
 				return err
 			}
-			s.Stored(b)
+			s.BatchCommitted(b)
 		}
 	}
 	return nil
@@ -323,9 +323,9 @@ func TestGapBetweenLogs(t *testing.T) {
 		t.Helper()
 		for z := from; z <= to; z++ {
 			require.NoError(t, apply(s, z, checkpoint(z)))
-			batch := s.Take()
+			batch := s.TakeBatch()
 			require.NoError(t, b.Commit(batch))
-			s.Stored(batch)
+			s.BatchCommitted(batch)
 		}
 	}
 	short := copyOpenDir(t, b.dir)
@@ -423,9 +423,9 @@ func TestLargeBatch(t *testing.T) {
 	}
 	commit := func() {
 		t.Helper()
-		batch := s.Take()
+		batch := s.TakeBatch()
 		require.NoError(t, b.Commit(batch))
-		s.Stored(batch)
+		s.BatchCommitted(batch)
 	}
 	for i := range keys {
 		do(&pb.PutRequest{Key: fmt.Appendf(nil, "%06d", i), Value: []byte("x")})
@@ -433,7 +433,7 @@ func TestLargeBatch(t *testing.T) {
 	do(&pb.PutRequest{Key: []byte("large"), Value: bytes.Repeat([]byte("y"), 1_500_000)})
 	commit()
 	do(&pb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
-	batch := s.Take()
+	batch := s.TakeBatch()
 	// Simulate a crash after the first part.
 	w := &txnWriter{db: b.db, limit: 1 << 30}
 	for _, op := range batch.Ops[:5000] {
@@ -442,7 +442,7 @@ func TestLargeBatch(t *testing.T) {
 	require.NoError(t, w.commit())
 	dir := copyOpenDir(t, b.dir)
 	require.NoError(t, b.Commit(batch))
-	s.Stored(batch)
+	s.BatchCommitted(batch)
 	b.Close()
 	b, s2 := mustOpen(t, dir, 4<<20)
 	defer b.Close()
@@ -504,9 +504,9 @@ func TestCollect(t *testing.T) {
 		require.NoError(t, apply(s, z, m))
 		for s.CompactStep(100) {
 		}
-		batch := s.Take()
+		batch := s.TakeBatch()
 		require.NoError(t, b.Commit(batch))
-		s.Stored(batch)
+		s.BatchCommitted(batch)
 	}
 	large := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 1_400_000) }
 	for i := range versions {

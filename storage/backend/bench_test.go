@@ -31,11 +31,11 @@ func BenchmarkPut(b *testing.B) {
 			b.Fatal(err)
 		}
 		if n%20 == 0 {
-			batch := s.Take()
+			batch := s.TakeBatch()
 			if err := back.Commit(batch); err != nil {
 				b.Fatal(err)
 			}
-			s.Stored(batch)
+			s.BatchCommitted(batch)
 		}
 	}
 }
@@ -68,9 +68,9 @@ func filledStore(b *testing.B) *mvcc.Store {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "key%06d", n*7919%100_000), Value: bytes.Repeat([]byte("v"), 256)}
 		require.NoError(b, apply(s, proto.Zxid(n+1), put))
 	}
-	batch := s.Take()
+	batch := s.TakeBatch()
 	require.NoError(b, shared.Commit(batch))
-	s.Stored(batch)
+	s.BatchCommitted(batch)
 	return s
 }
 

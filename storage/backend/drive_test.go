@@ -48,7 +48,7 @@ func (s *server) applyWrite(n int) {
 	assert.NoError(s.t, err)
 	s.receive(out)
 	s.store.CompactStep(2)
-	b := s.store.Take()
+	b := s.store.TakeBatch()
 	s.mu.Unlock()
 	if b != nil {
 		s.batches <- b
@@ -78,7 +78,7 @@ func (s *server) commit() {
 	for b := range s.batches {
 		assert.NoError(s.t, s.backend.Commit(b))
 		s.mu.Lock()
-		s.store.Stored(b)
+		s.store.BatchCommitted(b)
 		s.mu.Unlock()
 	}
 	close(s.done)

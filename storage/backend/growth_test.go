@@ -78,10 +78,10 @@ func (g *growth) do(request mvcc.Message) {
 
 func (g *growth) commit() {
 	g.t.Helper()
-	for batch := g.s.Take(); batch != nil; batch = g.s.Take() {
+	for batch := g.s.TakeBatch(); batch != nil; batch = g.s.TakeBatch() {
 		require.NoError(g.t, g.b.Commit(batch))
 		g.model.Commit(batch)
-		g.s.Stored(batch)
+		g.s.BatchCommitted(batch)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestInspect(t *testing.T) {
 		&pb.PutRequest{Key: []byte("k")},
 	} {
 		b, s := mustOpen(t, dir, memTableSize)
-		require.NoError(t, errors.Join(apply(s, proto.Zxid(i+1), request), b.Commit(s.Take())))
+		require.NoError(t, errors.Join(apply(s, proto.Zxid(i+1), request), b.Commit(s.TakeBatch())))
 		mustSync(t, b)
 		killed := filepath.Join(memoryDir(t), "[x")
 		require.NoError(t, os.Rename(copyOpenDir(t, dir), killed))

@@ -201,7 +201,7 @@ func TestValueFileErrors(t *testing.T) {
 	requireValueFiles(t, b, 0)
 	failing = ""
 	require.NoError(t, b.Commit(batch))
-	s.Stored(batch)
+	s.BatchCommitted(batch)
 	requireLarge(t, s, "k", 1)
 
 	batch = put(t, s, "k", largeValue(2))

@@ -21,9 +21,9 @@ func do(t *testing.T, s *mvcc.Store, m mvcc.Message) {
 // commitAll commits all batches of a Store.
 func commitAll(t *testing.T, b *Backend, s *mvcc.Store) {
 	t.Helper()
-	for batch := s.Take(); batch != nil; batch = s.Take() {
+	for batch := s.TakeBatch(); batch != nil; batch = s.TakeBatch() {
 		require.NoError(t, b.Commit(batch))
-		s.Stored(batch)
+		s.BatchCommitted(batch)
 	}
 }
 

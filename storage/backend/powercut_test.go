@@ -211,11 +211,11 @@ func putOf(size int) sweptStep {
 		if err := apply(r.store, z, put); err != nil {
 			return err
 		}
-		batch := r.store.Take()
+		batch := r.store.TakeBatch()
 		if err := r.b.Commit(batch); err != nil {
 			return err
 		}
-		r.store.Stored(batch)
+		r.store.BatchCommitted(batch)
 		return r.addState(r.b)
 	}
 }

@@ -289,7 +289,7 @@ func TestSegmentErrors(t *testing.T) {
 	}
 	failing = ""
 	require.NoError(t, b.Commit(batch))
-	s.Stored(batch)
+	s.BatchCommitted(batch)
 	requireStore(t, s, 2)
 	if err := b.freeObsolete(0); err != nil || len(listSegments(t, b.dir)) != 2 {
 		t.Errorf("segments %v, want one for each value: %v", listSegments(t, b.dir), err)

@@ -21,7 +21,7 @@ import (
 func put(t *testing.T, s *mvcc.Store, key string, value []byte) *mvcc.Batch {
 	t.Helper()
 	do(t, s, &pb.PutRequest{Key: []byte(key), Value: value})
-	return s.Take()
+	return s.TakeBatch()
 }
 
 func requireNoSpace(t *testing.T, err error) {

@@ -30,7 +30,7 @@ func storeOfSizes(t *testing.T, sizes ...int) (*Shared, [][]byte) {
 		require.NoError(t, apply(s, proto.Zxid(i+1), put))
 		keys = append(keys, changeID{main: uint64(i + 2)}.appendKey(nil))
 	}
-	require.NoError(t, shared.Commit(s.Take()))
+	require.NoError(t, shared.Commit(s.TakeBatch()))
 	return shared, keys
 }
 

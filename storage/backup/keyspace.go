@@ -106,11 +106,11 @@ func (k *keySpace) commitIfFull() error {
 // commit writes all changes, and deletes the revisions that are compacted.
 func (k *keySpace) commit() error {
 	for {
-		for b := k.store.Take(); b != nil; b = k.store.Take() {
+		for b := k.store.TakeBatch(); b != nil; b = k.store.TakeBatch() {
 			if err := k.backend.Commit(b); err != nil {
 				return err
 			}
-			k.store.Stored(b)
+			k.store.BatchCommitted(b)
 		}
 		if !k.store.Compacting() {
 			return nil

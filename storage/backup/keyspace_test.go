@@ -41,7 +41,7 @@ func TestOnlyEtcdContentNeedsTheBackend(t *testing.T) {
 	grant := must.Get(mvcc.NewRecord(&pb.LeaseGrantRequest{ID: 1, TTL: 60}).Encode())(t)
 	store := must.Get(mvcc.Open(&other, mvcc.Options{}))(t)
 	must.Get(store.Replay(1, grant))(t)
-	other.Commit(store.Take())
+	other.Commit(store.TakeBatch())
 	must.Get(s.keys.store.Replay(1<<50, grant))(t)
 	require.ErrorIs(t, load(&other), errors.ErrUnsupported, "a lease in the snapshot")
 	require.ErrorIs(t, s.keys.commit(), errors.ErrUnsupported, "a lease in the log")

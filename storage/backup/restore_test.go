@@ -47,7 +47,7 @@ func etcdStream(t *testing.T, key string, logged ...[]byte) *bytes.Buffer {
 	store := must.Get(mvcc.Open(&memory, mvcc.Options{}))(t)
 	if key != "" {
 		must.Get(store.Replay(1, putRecord(t, key, 1)))(t)
-		memory.Commit(store.Take())
+		memory.Commit(store.TakeBatch())
 	}
 	var stream bytes.Buffer
 	w, p := NewWriter(&stream), positionAt(3)

@@ -50,7 +50,7 @@ func TestSnapshotsNeedTheirLogVolume(t *testing.T) {
 func TestStandaloneServerRefusesAMembersData(t *testing.T) {
 	cfg := standaloneIn(t)
 	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
-	require.NoError(t, voting.Save(store, replica.Voting{LastVoters: "1 2 3"}))
+	require.NoError(t, voting.Save(store, replica.VotingRecord{LastVoters: "1 2 3"}))
 	require.NoError(t, store.Close())
 	const want = "voters 1,2,3.*Restore the server lines.*zebu recover --accept-loss"
 	assert.Regexp(t, want, startError(cfg))
@@ -64,13 +64,13 @@ func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
 	cfg.Quorum.Config = *must.Get(quorum.ParseConfig("server.1=127.0.0.1:1:2"))(t)
 	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
 	defer store.Close()
-	dropped := func(v replica.Voting) string {
+	dropped := func(v replica.VotingRecord) string {
 		require.NoError(t, voting.Save(store, v))
 		return must.Get(DroppedVoters(cfg, store))(t)
 	}
-	several := replica.Voting{LastVoters: "1 2 3"}
+	several := replica.VotingRecord{LastVoters: "1 2 3"}
 	assert.Equal(t, "1,2,3", dropped(several))
-	assert.Empty(t, dropped(replica.Voting{LastVoters: "1 2", Lineage: `[{"voters":[1,2]}]`}))
+	assert.Empty(t, dropped(replica.VotingRecord{LastVoters: "1 2", Lineage: `[{"voters":[1,2]}]`}))
 	cfg.Quorum.Config.Version = 7
 	assert.Empty(t, dropped(several), "after a reconfiguration")
 }
@@ -78,7 +78,7 @@ func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
 func TestMembersDataStaysRefusedAfterZooKeeperHasRun(t *testing.T) {
 	cfg := standaloneIn(t)
 	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
-	require.NoError(t, errors.Join(voting.Save(store, replica.Voting{LastVoters: "1 2 3"}),
+	require.NoError(t, errors.Join(voting.Save(store, replica.VotingRecord{LastVoters: "1 2 3"}),
 		store.SetAcceptedEpoch(1), store.SetCurrentEpoch(1), store.Close()))
 	require.Error(t, startError(cfg))
 	for _, name := range []string{filenames.AcceptedEpoch, filenames.CurrentEpoch} {

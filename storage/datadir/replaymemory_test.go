@@ -68,9 +68,9 @@ func openMemoryStore(t *testing.T) (*mvcc.Store, func()) {
 	store, err := mvcc.Open(memory, mvcc.Options{})
 	require.NoError(t, err)
 	return store, func() {
-		for b := store.Take(); b != nil; b = store.Take() {
+		for b := store.TakeBatch(); b != nil; b = store.TakeBatch() {
 			memory.Commit(b)
-			store.Stored(b)
+			store.BatchCommitted(b)
 		}
 	}
 }

@@ -238,7 +238,7 @@ func (t *Tail) resolveGuard(entries []mvcc.Record) {
 	isGuarded := false
 	for i, w := range entries {
 		isGuarded = isGuarded || t.isGuard(w)
-		if t.isGuard(w) || (isGuarded && mvcc.Adds(w.Request)) {
+		if t.isGuard(w) || (isGuarded && mvcc.GrowsDatabase(w.Request)) {
 			entries[i] = mvcc.Record{}
 		} else if t.lifts(w) && w.Request.(*pb.AlarmRequest).MemberID == t.FenceID {
 			w.Request.(*pb.AlarmRequest).Alarm = pb.AlarmType_CORRUPT

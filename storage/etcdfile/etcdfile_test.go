@@ -68,7 +68,7 @@ func sample(t testing.TB, changes int) (*mvcc.Store, *mvcc.Memory) {
 		}
 	}
 	do(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT, MemberID: 1 << 63}, &pb.AuthEnableRequest{})
-	memory.Commit(s.ForceTake())
+	memory.Commit(s.ForceTakeBatch())
 	return s, memory
 }
 

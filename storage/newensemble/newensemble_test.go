@@ -34,12 +34,12 @@ func newMember(t *testing.T, requests ...mvcc.Message) *member {
 	view := func() mvcc.View { return mvcc.UncheckedView{Records: failingView{memory.View(), m}} }
 	m.keys = Keys{Store: store, View: view}
 	m.keys.Commit = func() error {
-		for b := store.Take(); b != nil; b = store.Take() {
+		for b := store.TakeBatch(); b != nil; b = store.TakeBatch() {
 			if err := m.call(); err != nil {
 				return err
 			}
 			memory.Commit(b)
-			store.Stored(b)
+			store.BatchCommitted(b)
 		}
 		return nil
 	}

@@ -171,10 +171,10 @@ func TestFirstStartCanDoWithoutAVoter(t *testing.T) {
 func TestCorruptionDoesNotHideADivergence(t *testing.T) {
 	m := newDamagedVoter(t)
 	store := must.Get(storage.Open(datadir.StorageOptions(m.config(), zap.NewNop())))(t)
-	outside := replica.Voting{OutsideIn: 5}
+	outside := replica.VotingRecord{OutsideIn: 5}
 	require.NoError(t, voting.Save(store, outside))
 	h := must.Get(datadir.HistoryWithKeys(m.config(), store, zap.NewNop()))(t)
-	assert.Equal(t, outside, must.Get(h.Recover(replica.Clock{}))(t).Disk.Voting, "at startup")
+	assert.Equal(t, outside, must.Get(h.Recover(replica.Clock{}))(t).Disk.VotingRecord, "at startup")
 	require.NoError(t, store.Close())
 
 	must.Get(Recover(t.Context(), m.config(), Options{AcceptLoss: true}))(t)

@@ -334,7 +334,7 @@ func (e *emptying) awaitHistory() (err error) {
 		return err
 	}
 	made, _ := store.Dirs()
-	err = errors.Join(voting.Save(store, replica.Voting{AwaitsHistory: true}), store.Close())
+	err = errors.Join(voting.Save(store, replica.VotingRecord{AwaitsHistory: true}), store.Close())
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func reportFrom(id proto.ServerID, n *proto.Notification) recovery.Report {
 
 // report returns what the stopped server would report if it ran.
 func (s *oldState) report() recovery.Report {
-	q, tree, record := &s.cfg.Quorum, s.Replica.Tree(), s.Disk.Voting
+	q, tree, record := &s.cfg.Quorum, s.Replica.Tree(), s.Disk.VotingRecord
 	r := recovery.Report{ID: q.ServerID, Standing: recovery.Intact, Accepted: s.Disk.AcceptedEpoch}
 	if s.cfg.Distributed() {
 		r.Quorum = q.Config.Verifier()

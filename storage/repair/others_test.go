@@ -181,7 +181,7 @@ func TestOwnReport(t *testing.T) {
 	}{
 		{oldZxid, func(*oldState) {}, recovery.Intact, position{Zxid: oldZxid}},
 		{0, func(*oldState) {}, recovery.Empty, position{}},
-		{oldZxid, func(s *oldState) { s.Disk.Voting.AwaitsHistory = true },
+		{oldZxid, func(s *oldState) { s.Disk.VotingRecord.AwaitsHistory = true },
 			recovery.Empty, position{Zxid: oldZxid}},
 		{oldZxid, func(s *oldState) { s.Disk.KeysDiffer = true },
 			recovery.BadKeys, position{Zxid: oldZxid}},
@@ -190,10 +190,10 @@ func TestOwnReport(t *testing.T) {
 		{oldZxid, func(s *oldState) {
 			s.Damage, s.remains = "cut", &replicastore.Remains{Basis: position{Zxid: 8, LostKeys: true}}
 		}, recovery.Damaged, position{Zxid: 8}},
-		{oldZxid, func(s *oldState) { s.Disk.Voting.OutsideIn = 5 },
+		{oldZxid, func(s *oldState) { s.Disk.VotingRecord.OutsideIn = 5 },
 			recovery.Outside, position{Origin: recovery.Branch(5), Zxid: oldZxid}},
 		{start + 9, recovered, recovery.Recovered, basis},
-		{start + 9, func(s *oldState) { recovered(s); s.Disk.Voting.OutsideIn = 6 },
+		{start + 9, func(s *oldState) { recovered(s); s.Disk.VotingRecord.OutsideIn = 6 },
 			recovery.Outside, basis},
 		{start + 9, func(s *oldState) { recovered(s); s.Disk.AcceptedEpoch++ },
 			recovery.Intact, position{Origin: start + 9, Zxid: start + 9}},

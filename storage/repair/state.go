@@ -66,7 +66,7 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 	err = j.read(old)
 	if err == nil {
 		last := max(old.Replica.Applied(), old.Replica.EtcdApplied())
-		old.Disk.Voting, err = voting.Load(old.store, cfg.Quorum.ServerID, last)
+		old.Disk.VotingRecord, err = voting.Load(old.store, cfg.Quorum.ServerID, last)
 		if err == nil || old.Damage != "" { // the file voters may be corrupt too
 			return old, nil
 		}
@@ -251,7 +251,7 @@ func (j *job) writeMembership(cfg *conf.Config) error {
 	if err != nil {
 		return err
 	}
-	err = voting.Save(store, replica.Voting{LastVoters: replica.FormatIDs(voters...)})
+	err = voting.Save(store, replica.VotingRecord{LastVoters: replica.FormatIDs(voters...)})
 	return errors.Join(err, store.Close())
 }
 

@@ -11,7 +11,7 @@ import (
 // writes that no other server has, so its directory is kept when it is replaced.
 const differsName = filenames.KeysDiffer
 
-// SetDiffers records whether s is known to differ; see [replica.KeyState.Differs].
+// SetDiffers records whether s is known to differ; see [replica.ComparisonResult.Differs].
 func (k *Keys) SetDiffers(s *OpenKeys, differs bool) error {
 	path := filepath.Join(s.Dir, differsName)
 	if differs {

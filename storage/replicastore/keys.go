@@ -197,17 +197,17 @@ func (k *Keys) Discard(s *OpenKeys) error { return errors.Join(s.Close(), k.remo
 func (s *OpenKeys) Close() error { return s.Storage.Close() }
 
 // Commit writes the collected changes. The caller must be the only user of the key space.
-func (s *OpenKeys) Commit() error { return s.commit(s.Store.Take) }
+func (s *OpenKeys) Commit() error { return s.commit(s.Store.TakeBatch) }
 
 // commitAll is like Commit, but also writes the zxid if nothing else has changed.
-func (s *OpenKeys) commitAll() error { return s.commit(s.Store.ForceTake) }
+func (s *OpenKeys) commitAll() error { return s.commit(s.Store.ForceTakeBatch) }
 
 func (s *OpenKeys) commit(take func() *mvcc.Batch) error {
 	for b := take(); b != nil; b = take() {
 		if err := s.Storage.Commit(b); err != nil {
 			return err
 		}
-		s.Store.Stored(b)
+		s.Store.BatchCommitted(b)
 	}
 	return nil
 }

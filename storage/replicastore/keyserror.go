@@ -90,7 +90,7 @@ func (k *Keys) foreign(reason string) *KeysError {
 }
 
 // NotInLeadersHistory returns the problem of a member whose keys contain a transaction that the
-// leader does not have; see [replica.Replica.EtcdFits].
+// leader does not have; see [replica.Replica.HistoryCoversEtcd].
 func (k *Keys) NotInLeadersHistory() *KeysError {
 	e := k.foreign("it contains transactions that the leader does not have")
 	e.loss = ""

@@ -95,7 +95,7 @@ func (r *recoverer) match() (p plan, err error) {
 	}
 	if c := p.from; c != nil && c.Empty && r.Info.Empty && (c.Applied > 0 || !p.sameID()) {
 		p.from = nil // both are empty
-		r.Replica.EtcdSeen(0)
+		r.Replica.SetStoredEtcdZxid(0)
 	}
 	problem, err := r.compare(p)
 	if problem == nil || err != nil {
@@ -173,7 +173,7 @@ func (r *recoverer) compare(p plan) (*KeysError, error) {
 	case !p.sameID():
 		problem = k.foreign(fmt.Sprintf("%s has the id %s, but %s names %s", c.dir, c.id,
 			k.syncedFile(), p.synced.name))
-	case !ahead && !r.Replica.EtcdFits():
+	case !ahead && !r.Replica.HistoryCoversEtcd():
 		problem = k.foreign(fmt.Sprintf("%s ends at %v, which is not in the log", c.dir, c.Applied))
 	case gap != nil:
 		problem = gap

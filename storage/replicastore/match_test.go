@@ -170,9 +170,9 @@ func TestMemberWithKeysAheadOfItsLog(t *testing.T) {
 		got := s.start()
 		require.Empty(t, got)
 		require.False(t, s.r.Disk.Lost)
-		require.False(t, s.r.Replica.EtcdFits())
+		require.False(t, s.r.Replica.HistoryCoversEtcd())
 		s.log(step)
-		if s.r.Replica.EtcdFits() != fits {
+		if s.r.Replica.HistoryCoversEtcd() != fits {
 			t.Errorf("after %q the keys fit: %t", step, !fits)
 		}
 		s.stop()

@@ -161,14 +161,14 @@ func (r *recoverer) run() error {
 // keysShowLostLog reports whether the keys may be unusable because the log is not the one that this
 // server had. Otherwise only the keys are lost, and the member keeps its vote.
 func (r *recoverer) keysShowLostLog() bool {
-	return r.BadKeys != nil && (r.Info.Empty || !r.Replica.EtcdFits())
+	return r.BadKeys != nil && (r.Info.Empty || !r.Replica.HistoryCoversEtcd())
 }
 
 // readLog reads the snapshot and the logs into a new replica.
 func (r *recoverer) readLog() (err error) {
 	rep := r.newReplica()
 	if r.current != nil {
-		rep.EtcdSeen(r.current.Applied)
+		rep.SetStoredEtcdZxid(r.current.Applied)
 	}
 	replay := func(hdr *proto.TxnHeader, txn, body []byte) error {
 		if r.h.Member {
@@ -252,11 +252,11 @@ func (r *recoverer) recoverVoting() (err error) {
 		return voting.SetStandalone(r.h.Store)
 	}
 	last := max(r.Replica.Applied(), r.Disk.Remains.Zxid) // corruption does not end a divergence
-	r.Disk.Voting, err = voting.Load(r.h.Store, r.h.Replica.ServerID, last)
+	r.Disk.VotingRecord, err = voting.Load(r.h.Store, r.h.Replica.ServerID, last)
 	if err != nil {
 		return err
 	}
-	v := &r.Disk.Voting
+	v := &r.Disk.VotingRecord
 	// A member that has no epoch yet gets the file now, so that its absence means something later.
 	isNew := v.Missing && r.Disk.CurrentEpoch == 0
 	if isNew {
@@ -406,7 +406,7 @@ func (r *recoverer) align(space *OpenKeys) error {
 		return err
 	}
 	rep := r.Replica
-	rep.EtcdSeen(space.Store.Applied())
+	rep.SetStoredEtcdZxid(space.Store.Applied())
 	rep.AttachEtcd(space.Store)
 	if r.h.Member {
 		return nil

@@ -174,7 +174,7 @@ func (r *recoverer) acceptKeys(remains *Remains) error {
 	if err := errors.Join(r.closeUnused(), r.catchUp(r.Keys)); err != nil {
 		return err
 	}
-	r.Replica.EtcdSeen(r.Keys.Store.Applied())
+	r.Replica.SetStoredEtcdZxid(r.Keys.Store.Applied())
 	r.Replica.AttachEtcd(r.Keys.Store)
 	if err := r.confirmAll(r.Keys); err != nil {
 		return err

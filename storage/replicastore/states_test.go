@@ -319,8 +319,8 @@ func (s *server) factsOf(r *Recovered) (f facts) {
 	f.add(d.HasAuth, "auth")
 	f.add(d.KeysDiffer, "differs")
 	f.add(d.SnapshotMayHideKeys, "mayHideKeys")
-	f.add(d.Voting.LastVoters != "", "voters=%s", d.Voting.LastVoters)
-	f.add(d.Voting.Missing, "noVoters")
+	f.add(d.VotingRecord.LastVoters != "", "voters=%s", d.VotingRecord.LastVoters)
+	f.add(d.VotingRecord.Missing, "noVoters")
 	return f
 }
 
@@ -353,7 +353,7 @@ func startFacts(s *server, arm func(bool)) (string, error) {
 	s.h, s.r = h, r
 	defer s.stop()
 	f, voters := s.factsOf(r), must.Get(h.Store.Voters())(s.T)
-	f.add(s.member && (s.files("voters") == nil || voters != r.Disk.Voting.LastVoters), "unsaved")
+	f.add(s.member && (s.files("voters") == nil || voters != r.Disk.VotingRecord.LastVoters), "unsaved")
 	f.add(voters == "standalone", "wasMember")
 	if r.Keys != nil { // otherwise the next start would not notice foreign keys
 		id := must.Get(h.Keys.readID(r.Keys.Dir))(s.T)

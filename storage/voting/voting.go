@@ -1,4 +1,4 @@
-// Package voting stores a member's [replica.Voting] in its data directory.
+// Package voting stores a member's [replica.VotingRecord] in its data directory.
 //
 // The file has the voters with which the member last served, or a note that it has seen no commit
 // yet. A second line has the holders of its history, if they differ. The file is blank on a new
@@ -23,7 +23,7 @@ import (
 // fileName is the file of [storage.Store.Voters].
 const fileName = filenames.Voters
 
-// The file has one of these lines, or [replica.Voting].LastVoters. Holders may follow on a second
+// The file has one of these lines, or [replica.VotingRecord].LastVoters. Holders may follow on a second
 // line. Release 0.5.0 reads both lines as one set of voters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
@@ -34,7 +34,7 @@ const (
 )
 
 // Load reads the state of the member id, whose history ends at last.
-func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Voting, error) {
+func Load(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.VotingRecord, error) {
 	v, err := loadVoters(store, id, last)
 	if err != nil {
 		return v, err
@@ -88,10 +88,10 @@ func ownID(store *storage.Store) (id proto.ServerID, ok bool) {
 	return id, err == nil
 }
 
-func loadVoters(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.Voting, error) {
+func loadVoters(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.VotingRecord, error) {
 	line, err := store.Voters()
 	if err != nil {
-		return replica.Voting{}, err
+		return replica.VotingRecord{}, err
 	}
 	var outsideIn proto.Epoch
 	_, _ = fmt.Sscanf(line, outside, &outsideIn) // it stays 0 for any other line
@@ -102,28 +102,28 @@ func loadVoters(store *storage.Store, id proto.ServerID, last proto.Zxid) (repli
 		if last <= 0 || max(current, last.Epoch()) != outsideIn {
 			outsideIn = 0
 		}
-		return replica.Voting{OutsideIn: outsideIn}, nil
+		return replica.VotingRecord{OutsideIn: outsideIn}, nil
 	case line == awaitsHistory:
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
-		return replica.Voting{AwaitsHistory: err != nil || current == 0}, nil
+		return replica.VotingRecord{AwaitsHistory: err != nil || current == 0}, nil
 	case strings.HasPrefix(line, noCommit), line == takesOver:
-		return replica.Voting{LastVoters: line}, nil
+		return replica.VotingRecord{LastVoters: line}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
-		return replica.Voting{LastVoters: replica.FormatIDs(id)}, nil
+		return replica.VotingRecord{LastVoters: replica.FormatIDs(id)}, nil
 	case line == "":
 		dir, _ := store.Dirs()
 		names, err := store.FS().ReadDir(dir)
-		return replica.Voting{Missing: !slices.Contains(names, fileName)}, err
+		return replica.VotingRecord{Missing: !slices.Contains(names, fileName)}, err
 	}
 	voters, holders, _ := strings.Cut(line, "\n")
-	return replica.Voting{LastVoters: validIDs(voters), Holders: validIDs(holders)}, nil
+	return replica.VotingRecord{LastVoters: validIDs(voters), Holders: validIDs(holders)}, nil
 }
 
 func validIDs(line string) string { return replica.FormatIDs(replica.ParseIDs(line).IDs()...) }
 
 // Save stores the state of a member durably.
-func Save(store *storage.Store, v replica.Voting) error {
+func Save(store *storage.Store, v replica.VotingRecord) error {
 	if err := SaveLineage(store, v); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func Save(store *storage.Store, v replica.Voting) error {
 }
 
 // SaveLineage is the part of [Save] that stores the lineage. It writes only a changed one.
-func SaveLineage(store *storage.Store, v replica.Voting) error {
+func SaveLineage(store *storage.Store, v replica.VotingRecord) error {
 	if v.Lineage == corrupt {
 		return nil
 	}

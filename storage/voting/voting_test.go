@@ -35,7 +35,7 @@ func newStore(
 // A member that forgets its record may vote with a history that lacks acknowledged writes. One that
 // keeps an outdated record never votes again.
 func TestRecordAfterRestart(t *testing.T) {
-	type v = replica.Voting
+	type v = replica.VotingRecord
 	voters, holders := v{LastVoters: "1 2 3"}, v{LastVoters: "1 2", Holders: "1 2 4"}
 	noCommits, takeOver := v{LastVoters: noCommit + "2"}, v{LastVoters: takesOver}
 	waits, outside := v{AwaitsHistory: true}, v{OutsideIn: 2}
@@ -67,18 +67,18 @@ func TestRecordAfterRestart(t *testing.T) {
 
 // Only this server has what it wrote as a standalone server, so no other voters may outvote it.
 func TestHistoryOfStandaloneServer(t *testing.T) {
-	own, missing := replica.Voting{LastVoters: "7"}, replica.Voting{Missing: true}
+	own, missing := replica.VotingRecord{LastVoters: "7"}, replica.VotingRecord{Missing: true}
 	for name, tt := range map[string]struct {
 		epoch         proto.Epoch
 		voters        string
 		last          proto.Zxid
-		before, after replica.Voting // the run as a standalone server
+		before, after replica.VotingRecord // the run as a standalone server
 	}{
 		"empty":           {-1, "", 0, missing, missing},
 		"never a member":  {-1, "", 1, own, own},
 		"lost its record": {2, "", 1, missing, own},
-		"lost its epochs": {-1, "1 7", 1, replica.Voting{LastVoters: "1 7"}, own},
-		"a former member": {2, "1 7", 1, replica.Voting{LastVoters: "1 7"}, own},
+		"lost its epochs": {-1, "1 7", 1, replica.VotingRecord{LastVoters: "1 7"}, own},
+		"a former member": {2, "1 7", 1, replica.VotingRecord{LastVoters: "1 7"}, own},
 	} {
 		store := newStore(t, tt.epoch, nil)
 		if tt.voters != "" {
@@ -97,7 +97,7 @@ func TestDiskErrorIsReported(t *testing.T) {
 		_, err := Load(s, 7, 1)
 		return err
 	}
-	save := func(v replica.Voting) func(*storage.Store) error {
+	save := func(v replica.VotingRecord) func(*storage.Store) error {
 		return func(s *storage.Store) error { return Save(s, v) }
 	}
 	for i, tt := range []struct {
@@ -108,9 +108,9 @@ func TestDiskErrorIsReported(t *testing.T) {
 		{load, vfs.OpReadDir},
 		{SetStandalone, vfs.OpOpen},
 		{SetStandalone, vfs.OpRename},
-		{save(replica.Voting{LastVoters: "7"}), vfs.OpRename},
-		{save(replica.Voting{AwaitsHistory: true}), vfs.OpRename},
-		{save(replica.Voting{OutsideIn: 2}), vfs.OpRename},
+		{save(replica.VotingRecord{LastVoters: "7"}), vfs.OpRename},
+		{save(replica.VotingRecord{AwaitsHistory: true}), vfs.OpRename},
+		{save(replica.VotingRecord{OutsideIn: 2}), vfs.OpRename},
 	} {
 		var fault *vfs.Fault
 		store := newStore(t, 2, func(op vfs.Op, name string) *vfs.Fault {
@@ -129,7 +129,7 @@ const three = `[{"voters":[1,2,3]}]`
 
 func TestLineageLastsUntilAnotherProgramEntersAnEpoch(t *testing.T) {
 	store := newStore(t, 2, nil)
-	require.NoError(t, Save(store, replica.Voting{LastVoters: "1 2 3", Lineage: three}))
+	require.NoError(t, Save(store, replica.VotingRecord{LastVoters: "1 2 3", Lineage: three}))
 	require.NoError(t, errors.Join(store.SetAcceptedEpoch(3), store.SetCurrentEpoch(3)))
 	assert.Equal(t, three, must.Get(Load(store, 1, proto.MakeZxid(3, 1)))(t).Lineage)
 
@@ -141,7 +141,7 @@ func TestLineageLastsUntilAnotherProgramEntersAnEpoch(t *testing.T) {
 
 func TestCorruptLineageStaysUntilItIsReplaced(t *testing.T) {
 	store := newStore(t, 2, nil)
-	require.NoError(t, Save(store, replica.Voting{LastVoters: "1 2 3", Lineage: three}))
+	require.NoError(t, Save(store, replica.VotingRecord{LastVoters: "1 2 3", Lineage: three}))
 	path := filepath.Join("/data", "version-2", "ensemble.2")
 	require.NoError(t, vfs.ReplaceFile(store.FS(), path, []byte(`[{"voters":[1]}]`+"\n00000000\n")))
 	v := must.Get(Load(store, 1, 1))(t)
@@ -156,16 +156,16 @@ func TestCorruptLineageStaysUntilItIsReplaced(t *testing.T) {
 func TestOtherVoters(t *testing.T) {
 	const one = `[{"voters":[1]}]`
 	for name, c := range map[string]struct {
-		record     replica.Voting
+		record     replica.VotingRecord
 		myid, want string
 	}{
-		"no record":          {replica.Voting{}, "", ""},
-		"a static member":    {replica.Voting{LastVoters: "1", Lineage: three}, "1", "1,2,3"},
-		"a dynamic member":   {replica.Voting{LastVoters: "1 2"}, "1", "1,2"},
-		"the only voter":     {replica.Voting{LastVoters: "1", Lineage: one}, "1\n", ""},
-		"its copy":           {replica.Voting{LastVoters: "1", Lineage: one}, "", ""},
-		"its observer":       {replica.Voting{LastVoters: "1", Lineage: one}, "2\n", "1"},
-		"standalone already": {replica.Voting{LastVoters: standalone, Lineage: three}, "1", ""},
+		"no record":          {replica.VotingRecord{}, "", ""},
+		"a static member":    {replica.VotingRecord{LastVoters: "1", Lineage: three}, "1", "1,2,3"},
+		"a dynamic member":   {replica.VotingRecord{LastVoters: "1 2"}, "1", "1,2"},
+		"the only voter":     {replica.VotingRecord{LastVoters: "1", Lineage: one}, "1\n", ""},
+		"its copy":           {replica.VotingRecord{LastVoters: "1", Lineage: one}, "", ""},
+		"its observer":       {replica.VotingRecord{LastVoters: "1", Lineage: one}, "2\n", "1"},
+		"standalone already": {replica.VotingRecord{LastVoters: standalone, Lineage: three}, "1", ""},
 	} {
 		store := newStore(t, 2, nil)
 		require.NoError(t, Save(store, c.record))

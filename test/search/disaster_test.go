@@ -138,7 +138,7 @@ func TestDataReturnsToService(t *testing.T) {
 		"unused pair, and data without a voters file": func(s *Script) {
 			unusedPair(s)
 			d := s.world.server(&s.state, nodeOf(3)).disk
-			d.voting = replica.Voting{Missing: true}
+			d.voting = replica.VotingRecord{Missing: true}
 			s.world.setDisk(&s.state, nodeOf(3), d)
 			s.Start(3)
 		},

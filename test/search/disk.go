@@ -98,7 +98,7 @@ type disk struct {
 	snapshot            snapshot // from a leader; a server takes none of its own
 	log                 []zab.Txn
 	committed, proposed config // the two files of the configuration
-	voting              replica.Voting
+	voting              replica.VotingRecord
 	damaged             bool        // the history is gone, and no epoch has been entered since
 	wiped               bool        // all files are gone, and the server does not know that
 	forgotten           proto.Epoch // the accepted epoch before that

@@ -117,7 +117,7 @@ func (w *world) runCommand(s *state, st recovery.Step) error {
 		for o := range w.those(s, func(x *server) bool { return x.serving }).all {
 			e.Serving.Add(o.id())
 		}
-		w.setDisk(s, n, disk{committed: firstConfig, voting: replica.Voting{AwaitsHistory: true}})
+		w.setDisk(s, n, disk{committed: firstConfig, voting: replica.VotingRecord{AwaitsHistory: true}})
 		return e.CheckRejoin(n.id())
 	case st.RepairsFirst():
 		if err := w.recoverDisk(s, n, recovery.AcceptLoss); err != nil {

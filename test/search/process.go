@@ -177,12 +177,12 @@ func (d *driver) run() (err error) {
 	if err == nil {
 		err = cmp.Or(d.checkConfigs(), d.member.CheckInvariants())
 	}
-	d.disk.voting = d.member.Voting()
+	d.disk.voting = d.member.VotingRecord()
 	if err != nil || len(d.sentTo) == 0 {
 		return err
 	}
 	for _, id := range d.sentTo {
-		d.member.Sent(id)
+		d.member.BatchSent(id)
 	}
 	d.sentTo = nil
 	return d.run()
@@ -213,7 +213,7 @@ func (d *driver) start() error {
 		CurrentEpoch:  d.disk.current,
 		Log:           log,
 		Lost:          d.disk.damaged,
-		Voting:        d.disk.voting,
+		VotingRecord:  d.disk.voting,
 	})
 	d.advance(startTime)
 	d.member.Start()
@@ -302,12 +302,12 @@ func (d *driver) finishWrite() (err error) {
 		}
 	case zab.InstallSnapshot:
 		d.disk.log = nil
-		d.disk.snapshot, err = newSnapshot(d.member.Staged(), w.Zxid)
+		d.disk.snapshot, err = newSnapshot(d.member.ReceivedSnapshot(), w.Zxid)
 	}
 	if err != nil {
 		return err
 	}
-	d.member.Wrote(state)
+	d.member.DiskWriteDone(state)
 	if w.Kind == zab.InstallSnapshot {
 		d.disk.snapshot.config = parseConfig(configText(d.replica.Tree()))
 	}

@@ -21,7 +21,7 @@ import (
 // Node is the part of gateway.Node that an [Authenticator] needs.
 type Node interface {
 	Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error)
-	ReadPoint(ctx context.Context) error
+	ReadIndex(ctx context.Context) error
 	Read(f func(*mvcc.Store)) bool
 }
 
@@ -72,7 +72,7 @@ func (a *Authenticator) webTokenUser(
 	isCurrent := func() bool { return c.Password == "" || c.Password == a.PasswordID(c.User) }
 	lags := c.Revision > a.keeper.state.Load().Revision
 	if ok && lags && !isCurrent() {
-		if err := a.node.ReadPoint(ctx); err != nil {
+		if err := a.node.ReadIndex(ctx); err != nil {
 			return "", 0, err
 		}
 	}
@@ -112,7 +112,7 @@ func (a *Authenticator) simpleTokenUser(
 	lags := true // also if the state cannot be read
 	a.node.Read(func(s *mvcc.Store) { lags = s.Applied() < z })
 	if lags {
-		if err := a.node.ReadPoint(ctx); err != nil {
+		if err := a.node.ReadIndex(ctx); err != nil {
 			return "", 0, err
 		}
 	}
@@ -129,7 +129,7 @@ func (a *Authenticator) Authenticate(
 	ctx context.Context, r *pb.AuthenticateRequest,
 ) (*pb.AuthenticateResponse, error) {
 	for {
-		if err := a.node.ReadPoint(ctx); err != nil {
+		if err := a.node.ReadIndex(ctx); err != nil {
 			return nil, err
 		}
 		checked, hash, err := a.checkPassword(r.Name, r.Password)

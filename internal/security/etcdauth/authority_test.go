@@ -26,9 +26,9 @@ type server struct {
 	// before is called before the next proposal. It can apply records that other clients have
 	// proposed.
 	before func()
-	// unapplied contains records that this server applies only when ReadPoint is called.
+	// unapplied contains records that this server applies only when ReadIndex is called.
 	unapplied [][]byte
-	reads     int // calls of ReadPoint
+	reads     int // calls of ReadIndex
 }
 
 func newServer(t *testing.T, o Options) *server {
@@ -50,9 +50,9 @@ func (s *server) open() {
 
 // save commits the changes of the Store.
 func (s *server) save() {
-	for b := s.store.Take(); b != nil; b = s.store.Take() {
+	for b := s.store.TakeBatch(); b != nil; b = s.store.TakeBatch() {
 		s.memory.Commit(b)
-		s.store.Stored(b)
+		s.store.BatchCommitted(b)
 	}
 }
 
@@ -75,7 +75,7 @@ func (s *server) Propose(_ context.Context, r mvcc.Record) (mvcc.Result, *mvcc.V
 	return s.apply(b), nil, nil
 }
 
-func (s *server) ReadPoint(context.Context) error {
+func (s *server) ReadIndex(context.Context) error {
 	s.reads++
 	for _, record := range s.unapplied {
 		s.apply(record)
@@ -370,7 +370,7 @@ func TestOpenedAgain(t *testing.T) {
 		if got := fmt.Sprint(s.keeper.state.Load().State); got != want || s.store.Size() != size {
 			t.Errorf("%d: %s, want %s; size %d, want %d", i, got, want, s.store.Size(), size)
 		}
-		for b := s.store.Take(); b != nil; b = s.store.Take() {
+		for b := s.store.TakeBatch(); b != nil; b = s.store.TakeBatch() {
 			t.Errorf("%d: opening has changed %d records", i, len(b.Ops))
 		}
 		got := s.as("w", &pb.PutRequest{Key: []byte("d")})

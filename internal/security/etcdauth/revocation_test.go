@@ -96,7 +96,7 @@ func TestSimpleTokensAreRandom(t *testing.T) {
 // partitioned is a server that cannot learn about recent changes.
 type partitioned struct{ *server }
 
-func (partitioned) ReadPoint(context.Context) error { return rpctypes.ErrGRPCNoLeader }
+func (partitioned) ReadIndex(context.Context) error { return rpctypes.ErrGRPCNoLeader }
 
 // The password may have been changed on the other side of the partition.
 func TestPartitionedServerRefusesLogin(t *testing.T) {

@@ -79,9 +79,9 @@ func (s *keySpace) do(m mvcc.Message) mvcc.Message {
 }
 
 func (s *keySpace) save() {
-	if b := s.store.ForceTake(); b != nil {
+	if b := s.store.ForceTakeBatch(); b != nil {
 		s.memory.Commit(b)
-		s.store.Stored(b)
+		s.store.BatchCommitted(b)
 	}
 }
 

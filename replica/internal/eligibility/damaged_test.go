@@ -31,7 +31,7 @@ func TestEmptyMemberWaitsBesideDamagedData(t *testing.T) {
 }
 
 func TestDamagedMemberReportsThatItHasDiverged(t *testing.T) {
-	v := New(Options{ID: 1, Damaged: true, Remains: whole, Saved: Voting{OutsideIn: 5}})
+	v := New(Options{ID: 1, Damaged: true, Remains: whole, Saved: VotingRecord{OutsideIn: 5}})
 	assert.Equal(t, proto.Position{Origin: -5, Zxid: basisZxid}, v.Recovery(Facts{}).Own)
 }
 

@@ -20,7 +20,7 @@ func TestEmptyMemberAbstainsIfItMayHaveWrittenTheHistory(t *testing.T) {
 		n.History = proto.SenderHistory{Exists: true, Voters: writers}
 		limit, _ := v.HandleNotification(1, &n, f, neverSilent)
 		assert.Equal(t, VoteLimit{Epoch: 2, Zxid: n.Zxid, Abstain: abstains}, limit, writers)
-		assert.Equal(t, Voting{AwaitsHistory: true}, v.Saved(), writers+": saved")
+		assert.Equal(t, VotingRecord{AwaitsHistory: true}, v.Saved(), writers+": saved")
 		v.DiscardReports()
 		assert.True(t, v.Abstains(), writers+": abstains without reports")
 		v.EnterEpoch()
@@ -66,7 +66,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 		"no commit":                 {"no commit in epoch 2", nil, "no commit in epoch 2"},
 		"later transactions":        {"no commit in epoch 1", nil, ""},
 	} {
-		v := New(Options{ID: 1, Saved: Voting{LastVoters: tt.saved}})
+		v := New(Options{ID: 1, Saved: VotingRecord{LastVoters: tt.saved}})
 		f := Facts{LastLogged: proto.MakeZxid(2, 1), Committed: committed, Proposed: tt.proposed}
 		assert.Equal(t, tt.want, v.describeHistory(f).Voters, name)
 	}
@@ -74,7 +74,7 @@ func TestWhatAServerReportsAboutItsWriters(t *testing.T) {
 
 func TestMemberThatHasSeenACommitDoesNotTakeOverEmpty(t *testing.T) {
 	for record, want := range map[string]string{noCommitIn(2): takeOverMarker, "1 2 3": "1 2 3"} {
-		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
+		v := New(Options{ID: 3, Saved: VotingRecord{LastVoters: record}})
 		v.RecordTakeOver()
 		assert.Equal(t, want, v.Saved().LastVoters, record)
 	}

@@ -110,16 +110,16 @@ func TestMemberWithCommitsIgnoresAnUnusedLeader(t *testing.T) {
 	f.Looking, f.HasContent = true, true
 	n := proto.Notification{State: proto.Leading, Leader: 1, Recovery: proto.SenderRecovery{Exists: true}}
 	for record, follows := range map[string]bool{"1 2 3": false, noCommitIn(5): true} {
-		v := New(Options{ID: 3, Saved: Voting{LastVoters: record}})
+		v := New(Options{ID: 3, Saved: VotingRecord{LastVoters: record}})
 		assert.Equal(t, follows, v.AdmitVote(1, &n, f), record)
 	}
 	f.HasContent = false
-	tried := New(Options{ID: 3, Saved: Voting{LastVoters: "3"}})
+	tried := New(Options{ID: 3, Saved: VotingRecord{LastVoters: "3"}})
 	assert.True(t, tried.AdmitVote(1, &n, f), "a standalone server that had only sessions")
 }
 
 func TestExcludedMemberStartsNoRoundForReports(t *testing.T) {
-	v := New(Options{ID: 2, Damaged: true, Saved: Voting{OutsideIn: 1}})
+	v := New(Options{ID: 2, Damaged: true, Saved: VotingRecord{OutsideIn: 1}})
 	f := Facts{Looking: true, Committed: parttest.Config(t, 1, 1, 2)}
 	n := intactReport(1, f.Committed)
 	v.HandleNotification(1, &n, f, neverSilent)

@@ -188,7 +188,7 @@ func (m *Monitor) CheckFollowers(s Status, f Followers) (isSilent bool, err erro
 	var heard, following []proto.ServerID
 	var failureTimeout proto.Millis
 	for _, id := range m.el.Voters().IDs() {
-		if id != m.self && peers.Silent(id) {
+		if id != m.self && peers.IsUnresponsive(id) {
 			continue
 		}
 		heard = append(heard, id)
@@ -243,7 +243,7 @@ func (m *Monitor) CheckLeader(s Status) error {
 	// The link also counts as dead if this member's last heartbeat listed the leader as
 	// unreachable, because the adaptive timeout may have grown slightly since.
 	isCutOff := m.isLinkSilent(s) || (s.GetsPings && slices.Contains(m.unreachable, s.Leader))
-	if reason != nil && isCutOff && !m.el.Peers().Silent(s.Leader) {
+	if reason != nil && isCutOff && !m.el.Peers().IsUnresponsive(s.Leader) {
 		m.el.Unreachable(s.Now, s.Leader) // its votes still arrive, but do not elect it again
 	}
 	return reason
@@ -260,13 +260,13 @@ func (m *Monitor) reasonToLeave(s Status) error {
 	switch {
 	case denies, m.leadershipEnded(s):
 		return errLeaderGone
-	case m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.leaderCannotServe(s)):
+	case m.el.QuorumCannotReach(leader, peers.IsUnresponsive(leader) || m.leaderCannotServe(s)):
 		// Tell the others that the leadership has ended. They accept that only from a voter.
 		if s.Phase == phase.Serving && m.el.Voters().Has(m.self) {
 			m.el.SetEnded(m.served)
 		}
 		return errLeaderSilent
-	case s.Discovering && peers.Silent(leader):
+	case s.Discovering && peers.IsUnresponsive(leader):
 		return fmt.Errorf("%w: the elected server is unresponsive", zab.ErrSilence)
 	}
 	return nil
@@ -316,7 +316,7 @@ func (m *Monitor) report(s Status) proto.Report {
 	case s.Phase.InElection():
 		r.Zxid = s.LastLogged
 		r.Abstains = s.Abstains
-		r.StandsBack = m.el.Obstacle().Exists()
+		r.StandsBack = m.el.StandBackReason().Exists()
 	case s.Phase == phase.Ending:
 		r.Abstains = m.el.Peers().Clock()-m.phaseSince >= maxRoleEndWait
 	default:

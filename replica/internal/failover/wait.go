@@ -44,7 +44,7 @@ func (m *Monitor) reachesQuorum(h *proto.Heartbeat, excluded proto.ServerID) boo
 // blocksOtherLeader reports whether this leader, which has no quorum, may be hindering an election:
 // the other voters could elect a leader, but a reachable learner still has a link to this one.
 func (m *Monitor) blocksOtherLeader(links *learners.Links) bool {
-	isHeard := func(id proto.ServerID) bool { return !m.el.Peers().Silent(id) }
+	isHeard := func(id proto.ServerID) bool { return !m.el.Peers().IsUnresponsive(id) }
 	return slices.ContainsFunc(links.IDs(), isHeard) && m.MayBeReplaced()
 }
 

@@ -136,7 +136,7 @@ func (n *Node) Close() {
 
 func (n *Node) now() proto.Millis { return proto.Millis(time.Since(n.started).Milliseconds()) }
 
-// SetLeader sets the leader. With proto.NoServer there is none, and all proposals and read points
+// SetLeader sets the leader. With proto.NoServer there is none, and all proposals and read indexes
 // fail.
 func (n *Node) SetLeader(id proto.ServerID) {
 	n.mu.Lock()
@@ -151,7 +151,7 @@ func (n *Node) SetLost(lost bool) {
 	n.lost = lost
 }
 
-// ready returns an error if the node cannot accept proposals or read points.
+// ready returns an error if the node cannot accept proposals or read indexes.
 func (n *Node) ready(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
@@ -231,9 +231,9 @@ func (n *Node) publish(result mvcc.Result) error {
 }
 
 func (n *Node) save() {
-	for b := n.store.Take(); b != nil; b = n.store.Take() {
+	for b := n.store.TakeBatch(); b != nil; b = n.store.TakeBatch() {
 		n.storage.commit(b)
-		n.store.Stored(b)
+		n.store.BatchCommitted(b)
 	}
 }
 
@@ -313,16 +313,16 @@ func (n *Node) tick() time.Duration {
 	return time.Duration(max(1, next-n.now())) * time.Millisecond
 }
 
-// ReadPoint implements gateway.Node.
-func (n *Node) ReadPoint(ctx context.Context) error {
+// ReadIndex implements gateway.Node.
+func (n *Node) ReadIndex(ctx context.Context) error {
 	n.readPoints.Add(1)
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.ready(ctx)
 }
 
-// ReadPoints returns the number of calls of ReadPoint.
-func (n *Node) ReadPoints() int64 { return n.readPoints.Load() }
+// ReadIndexCalls returns the number of calls of ReadIndex.
+func (n *Node) ReadIndexCalls() int64 { return n.readPoints.Load() }
 
 // Read implements gateway.Node.
 func (n *Node) Read(f func(*mvcc.Store)) bool {

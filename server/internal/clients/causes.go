@@ -106,7 +106,7 @@ func (c *conn) recordRefused(cause closeCause) {
 	if session != nil {
 		topic += session.String()
 	}
-	c.env.Incidents.RecordRepeated(journal.Refused, c.remote.String(), topic,
+	c.env.Journal.RecordRepeated(journal.Refused, c.remote.String(), topic,
 		func() journal.Event {
 			c.logTooLarge(cause)
 			in := describeRefused(c.remote, session, cause)
@@ -141,7 +141,7 @@ func (c *conn) recordTooLarge() {
 		c.recordLimit(errLength)
 		return
 	}
-	c.env.Incidents.RecordFunc(journal.Limit, c.remote.Addr().String(), func() journal.Event {
+	c.env.Journal.RecordFunc(journal.Limit, c.remote.Addr().String(), func() journal.Event {
 		in := journal.Event{
 			Session: c.rc.Session.String(),
 			Users:   journal.Users(c.rc.IDs),
@@ -162,7 +162,7 @@ func (c *conn) recordTooLarge() {
 // own.
 func (c *conn) recordLimit(cause closeCause) {
 	addr := c.remote.Addr().String()
-	c.env.Incidents.RecordFunc(journal.Limit, addr, func() journal.Event {
+	c.env.Journal.RecordFunc(journal.Limit, addr, func() journal.Event {
 		if !c.established {
 			in := describeRefused(c.remote.Addr(), c.requested, cause)
 			in.Logged = cause != errThrottled

@@ -184,7 +184,7 @@ func (p *port) move(addr proto.HostPort) {
 
 func (p *port) accept(ln net.Listener) {
 	ln = sock.ReserveDescriptorsFunc(ln, p.env.Log, func(client net.Addr) {
-		p.env.Incidents.RecordRepeated(journal.Refused, client.String(), string(errDescriptors),
+		p.env.Journal.RecordRepeated(journal.Refused, client.String(), string(errDescriptors),
 			func() journal.Event { return describeRefused(client, nil, errDescriptors) })
 	})
 	for {

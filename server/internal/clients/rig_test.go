@@ -83,14 +83,14 @@ func newRig(t *testing.T, cfg *conf.Config) *rig {
 	security, err := LoadSecurity(cfg, e.Log)
 	require.NoError(r.t, err)
 	r.Set = New(Options{
-		Env:      e,
-		State:    state.New(r.replica),
-		Inbox:    inbox.New(),
-		Turns:    admission.New(1),
-		Progress: health.NewProgress(e, env.Duration(rigTick)),
-		Service:  health.NewService(true),
-		Security: security,
-		Report:   status.NewReport(nil, status.Options{Whitelist: cfg.FourLetterWords}),
+		Env:       e,
+		State:     state.New(r.replica),
+		Inbox:     inbox.New(),
+		Admission: admission.New(1),
+		Progress:  health.NewProgress(e, env.Duration(rigTick)),
+		Service:   health.NewService(true),
+		Security:  security,
+		Report:    status.NewReport(nil, status.Options{Whitelist: cfg.FourLetterWords}),
 	})
 	e.Go(func() { security.Audit.Run(e.Stopped(), func() {}) })
 	return r
@@ -105,7 +105,7 @@ func (r *rig) stop() {
 	r.inbox.Close()
 	r.Stop()
 	r.env.Wait()
-	r.env.Incidents.Close()
+	r.env.Journal.Close()
 	zktest.AssertReleased(r.t, r.InUseAfterStop())
 	for _, c := range r.clients {
 		c.close()
@@ -218,7 +218,7 @@ func (r *rig) totals() (st status.Server) {
 }
 
 func (r *rig) incidents(kind journal.Kind) []journal.Event {
-	return r.env.Incidents.Latest(journal.Query{Kinds: []journal.Kind{kind}})
+	return r.env.Journal.Latest(journal.Query{Kinds: []journal.Kind{kind}})
 }
 
 // onlyEvent returns the event of a kind, of which there must be one.

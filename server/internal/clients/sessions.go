@@ -84,7 +84,7 @@ func (c *conn) nameWriter(req *replica.Request, now proto.Millis) {
 	}
 	all.named++
 	s.named, s.namedAt, s.namedIDs = all.named, now, len(req.IDs)
-	c.env.Incidents.RecordFunc(journal.Session, s.client, func() journal.Event {
+	c.env.Journal.RecordFunc(journal.Session, s.client, func() journal.Event {
 		id, users := c.rc.Session.String(), journal.Users(req.IDs)
 		return journal.Event{
 			Text:    "session " + id + " writes from " + journal.Who(s.client, users),
@@ -104,15 +104,15 @@ func (s *Set) RecordEndings(r *replica.Replica) {
 		delete(all.bySession, e.Session)
 		switch {
 		case e.Session == 0:
-			s.env.Incidents.RecordFunc(journal.LeaseExpired, "",
+			s.env.Journal.RecordFunc(journal.LeaseExpired, "",
 				func() journal.Event { return describeLeaseExpiry(&e) })
-		case r.Orders().Ends(e.Session) && e.Expired && (e.Decided || client != nil):
-			s.env.Incidents.Record(describeOrderedExpiry(&e, client))
+		case r.AdminActions().Ends(e.Session) && e.Expired && (e.Decided || client != nil):
+			s.env.Journal.Record(describeOrderedExpiry(&e, client))
 		case client != nil && e.Expired && (e.Decided || !client.closes):
-			s.env.Incidents.RecordFunc(journal.SessionExpired, client.client,
+			s.env.Journal.RecordFunc(journal.SessionExpired, client.client,
 				func() journal.Event { return s.describeExpiry(&e, client) })
 		case e.Decided:
-			s.env.Incidents.RecordFunc(journal.SessionExpired, "",
+			s.env.Journal.RecordFunc(journal.SessionExpired, "",
 				func() journal.Event { return s.describeRemoteExpiry(&e) })
 		}
 	}

@@ -69,7 +69,7 @@ func TestWritersAreNamed(t *testing.T) {
 	} {
 		c.set.sessions.named += step.others
 		c.nameWriter(&replica.Request{Op: step.op, IDs: step.ids}, step.now)
-		named := c.env.Incidents.Latest(journal.Query{Kinds: []journal.Kind{journal.Session}})
+		named := c.env.Journal.Latest(journal.Query{Kinds: []journal.Kind{journal.Session}})
 		if len(named) != step.want {
 			t.Fatalf("step %d: the session has been named %d times, want %d",
 				i, len(named), step.want)

@@ -22,14 +22,14 @@ import (
 
 // Options are the arguments of [New].
 type Options struct {
-	Env      *env.Env
-	State    *state.State
-	Inbox    *inbox.Inbox
-	Turns    *admission.Scheduler
-	Progress *health.Progress
-	Service  *health.Service
-	Security *Security
-	Report   *status.Report // answers four-letter words
+	Env       *env.Env
+	State     *state.State
+	Inbox     *inbox.Inbox
+	Admission *admission.Scheduler
+	Progress  *health.Progress
+	Service   *health.Service
+	Security  *Security
+	Report    *status.Report // answers four-letter words
 }
 
 // Set has the client ports and connections of a server.
@@ -75,7 +75,7 @@ func New(o Options) *Set {
 		env:      o.Env,
 		state:    o.State,
 		inbox:    o.Inbox,
-		turns:    o.Turns,
+		turns:    o.Admission,
 		progress: o.Progress,
 		service:  o.Service,
 		security: o.Security,
@@ -134,7 +134,7 @@ func (s *Set) Start() {
 	s.state.RUnlock()
 	s.plain.run()
 	s.secure.run()
-	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped(), s.env.Incidents, isRestart) })
+	s.env.Go(func() { s.report.Traffic.Run(s.env.Stopped(), s.env.Journal, isRestart) })
 }
 
 // Stop closes the ports and ends all connections. It must follow [env.Env.Stop].

@@ -169,7 +169,7 @@ var (
 
 // recordSlow records a request that the loop has taken. index is its place in the trace, or -1.
 func (c *conn) recordSlow(r *takenRequest, index int, code proto.ErrCode, now proto.Millis) {
-	c.env.Incidents.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
+	c.env.Journal.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
 		delays, path, rest := c.env.Delays, "", heldStage
 		if index >= 0 {
 			path = c.trace.pathAt(index)
@@ -188,7 +188,7 @@ func (c *conn) traceRead(req *replica.Request, code proto.ErrCode, now proto.Mil
 	if !c.isSlow(now - req.At) {
 		return
 	}
-	c.env.Incidents.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
+	c.env.Journal.RecordFunc(journal.SlowRequest, c.trace.client, func() journal.Event {
 		stages := c.env.Delays.Explain(nil, req.At, now, readerStage, readCauses...)
 		return c.describeSlow(&takenRequest{op: req.Op, ids: req.IDs}, tracedPath(req), code, stages)
 	})

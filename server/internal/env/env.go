@@ -32,10 +32,10 @@ type Env struct {
 	Start    time.Time           // zero of the monotonic clock
 	Problems Problems
 	Ports    memberinfo.Book // the ports of all members
-	// Incidents records what an operator will ask about afterwards.
-	Incidents *journal.Journal
-	Limits    *clientlimit.Limiter // the limits for clients
-	Delays    *delay.Tracker
+	// Journal records what an operator will ask about afterwards.
+	Journal *journal.Journal
+	Limits  *clientlimit.Limiter // the limits for clients
+	Delays  *delay.Tracker
 	// DataDisk and LogDisk are for dataDir and dataLogDir. They are the same if those are.
 	DataDisk, LogDisk *Disk
 	Memory            memory.Limit
@@ -58,19 +58,19 @@ func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
 	}
 	incidents := journal.NewJournal(log)
 	e := &Env{
-		Config:    cfg,
-		Log:       log,
-		Metrics:   met,
-		Etcd:      etcdmetrics.New(),
-		Start:     time.Now(),
-		Memory:    memory.Current(),
-		Incidents: incidents,
-		Delays:    delay.NewTracker(cfg, incidents),
-		stopped:   make(chan struct{}),
+		Config:  cfg,
+		Log:     log,
+		Metrics: met,
+		Etcd:    etcdmetrics.New(),
+		Start:   time.Now(),
+		Memory:  memory.Current(),
+		Journal: incidents,
+		Delays:  delay.NewTracker(cfg, incidents),
+		stopped: make(chan struct{}),
 	}
 	e.DataDisk, e.LogDisk = newDisks(cfg, log)
 	if cfg != nil {
-		e.Limits = clientlimit.New(cfg.ClientLimits, &met.Registry, e.Incidents)
+		e.Limits = clientlimit.New(cfg.ClientLimits, &met.Registry, e.Journal)
 	}
 	return e
 }

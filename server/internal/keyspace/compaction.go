@@ -59,7 +59,7 @@ func (s *Service) finishCompaction(ctx context.Context, pause time.Duration) err
 		}
 		done, queued := make(chan struct{}), time.Now()
 		s.state.Lock()
-		s.CommitThen(takeAll(s.current.Store.Take), func() { close(done) })
+		s.CommitThen(takeAll(s.current.Store.TakeBatch), func() { close(done) })
 		s.state.Unlock()
 		select {
 		case <-done:

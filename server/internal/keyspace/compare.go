@@ -32,7 +32,7 @@ var ErrNoBackup = errors.New(status.KeysDiffer + " between the members, so this 
 
 // comparison is what the member last said about its keys. Only the loop uses it.
 type comparison struct {
-	state   replica.KeyState
+	state   replica.ComparisonResult
 	of      *replicastore.OpenKeys
 	refuses bool // the member refuses its leader's snapshot
 }
@@ -42,7 +42,7 @@ func (s *Service) Differs() bool { return s != nil && s.differs.Load() }
 
 // SetKeyState acts on the result of the member's comparison. Only the loop calls it. If it returns
 // a function, the log writer must call that before it installs a later snapshot. s may be nil.
-func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func() error) {
+func (s *Service) SetKeyState(state replica.ComparisonResult, refuses bool) (save func() error) {
 	if s == nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *Service) SetKeyState(state replica.KeyState, refuses bool) (save func()
 }
 
 // differProblem describes a member that does not serve its keys.
-func (s *Service) differProblem(state replica.KeyState, store *mvcc.Store) string {
+func (s *Service) differProblem(state replica.ComparisonResult, store *mvcc.Store) string {
 	own := fmt.Sprintf("(it has revision %d, digest %016x)", store.Revision(), store.Digest())
 	if state == replica.KeysWrong {
 		return status.KeysDiffer + " between this server and a quorum " + own + ". It will not " +

@@ -94,7 +94,7 @@ func (s *Service) SetEnsembleSpace(state replica.SpaceState) {
 // and there is no space for it. If only this server has none, and the request would have to wait
 // for its disk, it sends the client elsewhere.
 func (s *Service) requireSpace(request mvcc.Message) error {
-	if s.RefusesPuts() && mvcc.Adds(request) {
+	if s.RefusesPuts() && mvcc.GrowsDatabase(request) {
 		return mvcc.ErrNoSpace
 	}
 	othersHaveSpace := replica.SpaceState(s.space.Load()) == replica.SpaceEnough

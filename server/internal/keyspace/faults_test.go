@@ -56,7 +56,7 @@ func (s *Service) fillDisk(t *testing.T) (free func()) {
 	release := s.hold(t)
 	defer release()
 	s.apply(t, &pb.PutRequest{Key: testKey})
-	batch := s.state.Lock().Etcd().Take()
+	batch := s.state.Lock().Etcd().TakeBatch()
 	defer s.state.Unlock()
 	s.CommitThen([]*mvcc.Batch{batch}, nil)
 	size := batch.Bytes

@@ -46,7 +46,7 @@ func (s *Service) View(ctx context.Context, check func(*replica.Replica) error) 
 		s.state.Unlock()
 		return nil, err
 	}
-	s.CommitThen(takeAll(p.Store.ForceTake), func() {
+	s.CommitThen(takeAll(p.Store.ForceTakeBatch), func() {
 		v := backendOf(p).View()
 		select {
 		case views <- v:

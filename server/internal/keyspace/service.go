@@ -49,7 +49,7 @@ type Service struct {
 	// catchUp and compact contain a token while there is something to do.
 	catchUp chan struct{}
 	compact chan struct{}
-	// differs is true while the keys must not be served; see [replica.KeyState.Differs].
+	// differs is true while the keys must not be served; see [replica.ComparisonResult.Differs].
 	differs  atomic.Bool
 	findKept chan struct{} // contains a token if a key space that differed may have been replaced
 	// space is the [replica.SpaceState] of the ensemble.

@@ -115,7 +115,7 @@ func TestServerStopsInsteadOfSkippingLostEvents(t *testing.T) {
 		r := s.state.Lock()
 		r.EtcdHub().Reset(r.Etcd().Revision()) // forgets the recent events
 		r.Etcd().Advance(100)
-		batch := r.Etcd().ForceTake()
+		batch := r.Etcd().ForceTakeBatch()
 		lost, _ := mvcc.PartialBatchKeys(mvcc.Meta{Revision: first - 1})
 		lost = append(lost, "_\x00\x00\x00\x00\x00\x00\x00\x00"...)
 		batch.Ops = append([]mvcc.Op{{Key: lost, Delete: true}}, batch.Ops...)

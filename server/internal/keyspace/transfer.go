@@ -40,7 +40,7 @@ func (s *Service) TransferAll() *Transfer {
 	if s == nil || s.current == nil {
 		return nil
 	}
-	return s.NewTransfer(takeAll(s.current.Store.ForceTake), nil)
+	return s.NewTransfer(takeAll(s.current.Store.ForceTakeBatch), nil)
 }
 
 // Size returns about how many bytes a transfer would have. s may be nil. The caller does not hold

@@ -103,7 +103,7 @@ func (s *Set) leaveSilentMaster() {
 
 // reportObstacle tells the operator why this server is not elected.
 func (s *Set) reportObstacle(now proto.Millis) {
-	w, o := &s.watch, s.member.Obstacle()
+	w, o := &s.watch, s.member.StandBackReason()
 	var cause, advice, text string
 	switch {
 	case !o.Exists():
@@ -116,10 +116,10 @@ func (s *Set) reportObstacle(now proto.Millis) {
 	}
 	changed := s.env.Problems.Set(noCandidate, text)
 	if changed {
-		s.env.Incidents.SetNoQuorum(cause)
+		s.env.Journal.SetNoQuorum(cause)
 	}
 	if changed && text != "" {
-		s.env.Incidents.Record(journal.Event{
+		s.env.Journal.Record(journal.Event{
 			Kind:  journal.Election,
 			Text:  text,
 			Facts: map[string]string{journal.NoQuorumFact: cause},
@@ -140,7 +140,7 @@ const (
 
 func (s *Set) whyUnreachable(id proto.ServerID) absence {
 	switch {
-	case !s.member.Silent(id):
+	case !s.member.IsUnresponsive(id):
 		return notVoting
 	case s.contactOf(id).refuses:
 		return down
@@ -149,7 +149,7 @@ func (s *Set) whyUnreachable(id proto.ServerID) absence {
 }
 
 func describeObstacle(
-	o *election.Obstacle, config *quorum.Config, whyUnreachable func(proto.ServerID) absence,
+	o *election.StandBackReason, config *quorum.Config, whyUnreachable func(proto.ServerID) absence,
 ) (cause, advice string) {
 	servers := map[absence][]proto.ServerID{}
 	for _, id := range o.Unreachable.Union(o.Ahead).IDs() {

@@ -72,7 +72,7 @@ func (s *Set) beginOutage(cause string, routine bool) {
 	s.timeline.serving = false
 	s.timeline.outage = outage{since: now, roleAt: now, cause: cause, routine: routine}
 	s.env.Delays.Begin(delay.Election, now)
-	s.env.Incidents.BeginOutage()
+	s.env.Journal.BeginOutage()
 }
 
 // contactOf returns a value without effect for a server that is no member.
@@ -164,7 +164,7 @@ func (s *Set) recordLinkClosed(id proto.ServerID, reason error) {
 }
 
 func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
-	s.env.Incidents.Record(journal.Event{
+	s.env.Journal.Record(journal.Event{
 		Kind:    journal.Link,
 		Text:    text,
 		Routine: s.member.HasSuccessor() || s.member.ChangesRole(),
@@ -199,7 +199,7 @@ func (s *Set) recordRole(r *replica.Role) {
 		t.failedRole = explainFailedRole(role + ": " + in.Text)
 	}
 	in.Kind, in.Text = journal.Election, role+": "+in.Text
-	s.env.Incidents.Record(in)
+	s.env.Journal.Record(in)
 }
 
 // describeRole describes the role that ends.
@@ -313,7 +313,7 @@ func (s *Set) RecordService() {
 	}
 	t.serving, t.failedRole = true, ""
 	s.env.Problems.Set(cannotJoin, "")
-	s.env.Incidents.EndOutage()
+	s.env.Journal.EndOutage()
 	took := s.env.Delays.End(delay.Election, now)
 	_, epoch := s.member.Epochs()
 	leader := s.member.Leader()
@@ -326,7 +326,7 @@ func (s *Set) RecordService() {
 		commit = fmt.Sprintf("waiting for the leader, server %d, and its quorum", leader)
 	}
 	s.env.Delays.SetCommitText(commit, t.outage.since)
-	s.env.Incidents.Record(journal.Event{
+	s.env.Journal.Record(journal.Event{
 		Kind: journal.Election,
 		Text: fmt.Sprintf("now serving: this server %s in epoch %d, after %s without service "+
 			"(election %s, synchronisation %s); cause: %s", role, epoch, journal.Span(took),
@@ -352,7 +352,7 @@ func (s *Set) recordWait() {
 		return
 	case waits:
 		t.waitingSince = max(s.env.Now(), 1)
-		s.env.Incidents.BeginOutage()
+		s.env.Journal.BeginOutage()
 		in.Text, in.Millis = s.describeMissingQuorum()
 		s.env.Problems.Set(waitsForQuorum, "No quorum: "+in.Text+
 			". The leader is waiting for a quorum. Check these servers and the network "+
@@ -361,13 +361,13 @@ func (s *Set) recordWait() {
 	default:
 		s.env.Problems.Set(waitsForQuorum, "")
 		if s.member.Serving() {
-			s.env.Incidents.EndOutage()
+			s.env.Journal.EndOutage()
 		}
 		in.Millis, t.waitingSince = s.env.Now()-t.waitingSince, 0
 		in.Text = "the leader resumed service without an election after " + journal.Span(in.Millis)
 	}
 	if s.member.Serving() { // the end of a role has its own event
-		s.env.Incidents.Record(in)
+		s.env.Journal.Record(in)
 	}
 }
 
@@ -394,7 +394,7 @@ func (s *Set) RecordMembers(c *quorum.Config) {
 	if len(changes) == 0 {
 		return
 	}
-	s.env.Incidents.Record(journal.Event{
+	s.env.Journal.Record(journal.Event{
 		Kind: journal.Members,
 		Text: fmt.Sprintf("membership changed: %s; the voters are now servers %v",
 			strings.Join(changes, "; "), c.Voters()),

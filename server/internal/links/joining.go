@@ -44,7 +44,7 @@ func (s *Set) describeUnheardVoters() string {
 	}
 	config, refused := s.member.Config(), replica.ParseIDs(s.member.Exclusions().Foreign)
 	for _, id := range config.Voters().IDs() {
-		if s.member.Silent(id) && !refused.Has(id) {
+		if s.member.IsUnresponsive(id) && !refused.Has(id) {
 			servers = append(servers, fmt.Sprintf("server %s (%v)",
 				journal.ServerName(id), addrs(config.Member(id))[0]))
 		}

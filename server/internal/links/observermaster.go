@@ -90,7 +90,7 @@ func (s *Set) learnerTarget(
 	if q.ObserverMasterPort != 0 && s.keys == nil { // the etcd API needs the leader
 		config := s.member.Config()
 		id := s.masters.pick(config.Voters().IDs(), leader)
-		for id != leader && s.member.Silent(id) {
+		for id != leader && s.member.IsUnresponsive(id) {
 			id = s.masters.pick(config.Voters().IDs(), leader)
 		}
 		if id != leader {

@@ -76,7 +76,7 @@ func (s *Set) poll() {
 	}
 	if disk := s.history.Store.Progress(); disk != s.progress.disk {
 		s.progress.disk = disk
-		s.member.Writing()
+		s.member.DiskWriteAdvanced()
 	}
 	if _, catchingUp := s.member.NeededLog(); catchingUp {
 		s.member.LimitBacklogs(max(minBacklogLimit, 2*s.snapshotBytes()))
@@ -89,7 +89,7 @@ func (s *Set) poll() {
 }
 
 // keepLog keeps the logs that learners need from being purged.
-func (s *Set) keepLog() { s.history.Store.Keep(s.member.NeededLog()) }
+func (s *Set) keepLog() { s.history.Store.RetainLogsAfter(s.member.NeededLog()) }
 
 // recordProgress is called for each event of an open link, before the member gets its packets.
 func (s *Set) recordProgress(id proto.ServerID, ev *transport.LinkEvent) {
@@ -97,7 +97,7 @@ func (s *Set) recordProgress(id proto.ServerID, ev *transport.LinkEvent) {
 	if ev.Sent {
 		p.streams--
 		if p.streams == 0 {
-			s.member.Sent(id)
+			s.member.BatchSent(id)
 		}
 		return
 	}

@@ -254,7 +254,7 @@ func (s *Set) QueryLog(q zab.LogQuery) {
 				zap.Error(err))
 			span = storage.Span{}
 		}
-		s.results <- Result{Handle: func() { s.member.LogAnswer(q, zab.LogAnswer(span)) }}
+		s.results <- Result{Handle: func() { s.member.LogQueryResult(q, zab.LogAnswer(span)) }}
 	})
 }
 

@@ -260,7 +260,7 @@ var Bugs = []Bug{
 	bug("KeysSurviveTruncation", "the log is truncated, but the keys keep later transactions",
 		never("storage/replicastore/history.go", `keys > z`)),
 	bug("KeysAheadOfLeader", "a member serves keys that the leader's history does not contain",
-		always("replica/disk.go", `m.r.EtcdFits()`)),
+		always("replica/disk.go", `m.r.HistoryCoversEtcd()`)),
 
 	// Sessions and requests.
 	bug("ServesDuringRecovery", "clients are served before UPTODATE",

@@ -4,7 +4,7 @@ package mutant
 var heartbeatBugs = []Bug{
 	bug("SilenceIgnored", "followers stay with a silent leader until syncLimit",
 		never("replica/internal/failover/monitor.go",
-			`m.el.QuorumCannotReach(leader, peers.Silent(leader) || m.leaderCannotServe(s))`)),
+			`m.el.QuorumCannotReach(leader, peers.IsUnresponsive(leader) || m.leaderCannotServe(s))`)),
 	bug("FollowerPanics", "a follower leaves a leader that only it finds silent",
 		alsoIf("election/reach.go", `e.verifier.HasQuorum(e.matching)`, `here`)),
 	bug("OwnPauseCounts", "a server holds the time of its own pause against the others",

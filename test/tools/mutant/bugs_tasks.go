@@ -132,7 +132,7 @@ func init() {
 	limit("server", "TestEtcdWritesWaitForFewBatches", "BatchesUnlimited",
 		always(keyspace+"/limits.go", `s.queue.isShort()`))
 	limit("server", "TestQueuesOfALearnerThatWritesItsHistory", "HeldPacketsUnlimited",
-		never("server/ensemble.go", `e.member.Full()`))
+		never("server/ensemble.go", `e.member.ReceiveBufferFull()`))
 	limit("server", "TestQueuesOfALearnerThatWritesItsHistory", "NoSendWindow",
 		instead("replica/role.go", `m.o.SendWindow`, `1 << 30`))
 	limit("server", "TestLeaderReadsPastItsLogUpToALimit", "LeaderBatchUnlimited",
@@ -187,7 +187,7 @@ func init() {
 	limit(keyspace, "TestWatchCatchesUpWithAnyBacklog", "StreamBytesLeak",
 		instead(keyspace+"/watch.go", `w.given[:0], «0»`, `w.bytes`))
 	limit("server/gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait", "WaitingWritesStillRead",
-		skip("server/gateway/internal/budget/conn.go", `c.Turns.AwaitFewWaiting()`))
+		skip("server/gateway/internal/budget/conn.go", `c.Admission.AwaitFewWaiting()`))
 	limit("server/gateway", "TestOnlyCostlyReadsWaitForAProcessor", "CostlyReadsNeverWait",
 		always("server/gateway/admission.go", `«isCheap» ||`))
 	limit("server/gateway", "TestUnreadAnswers", "UnreadBytesLeak",

@@ -16,7 +16,7 @@ import (
 // Conn is a client's connection and what its requests hold.
 type Conn struct {
 	net.Conn
-	Turns      admission.Client // the connection in the admission scheduler
+	Admission  admission.Client // the connection in the admission scheduler
 	limit      *Limit
 	writing    atomic.Int32 // the number of handlers that are passing output to the client
 	hasMoved   atomic.Bool  // a response has been sent since the last check
@@ -87,7 +87,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 		c.awaitWrite()
 	}
 	c.isHeldBack.Store(true)
-	c.Turns.AwaitFewWaiting()
+	c.Admission.AwaitFewWaiting()
 	c.isHeldBack.Store(false)
 	return c.Conn.Read(b)
 }
