@@ -87,28 +87,6 @@ func (s *Session) Next() (Micros, bool) {
 	return at - s.w.startTime, true
 }
 
-// Step continues until n more events have happened, or until a second has passed without an event.
-// It returns the number of new events.
-func (s *Session) Step(n int) (int, error) {
-	w := s.w
-	begun, limit := len(w.rec.events), w.now+Second
-	for len(w.rec.events)-begun < n {
-		if w.isExhausted() {
-			return len(w.rec.events) - begun, ErrSessionOver
-		}
-		if !w.queue.Due(limit) {
-			w.now = limit
-			break
-		}
-		before := len(w.rec.events)
-		w.step()
-		if len(w.rec.events) > before {
-			limit = w.now + Second
-		}
-	}
-	return len(w.rec.events) - begun, nil
-}
-
 // RunUntil continues until the given time, or the end of the scenario.
 func (s *Session) RunUntil(t Micros) error {
 	w := s.w

@@ -68,24 +68,6 @@ func TestSession(t *testing.T) {
 	}
 }
 
-func TestSessionSteps(t *testing.T) {
-	s := newTestSession(t, ZAB, 3, true)
-	n, err := s.Step(5)
-	assert.Zero(t, n)
-	require.NoError(t, err)
-	assert.Equal(t, Second, s.Now())
-	for id := 1; id <= 3; id++ {
-		require.NoError(t, s.Restart(id))
-	}
-	_, since := s.Events(0)
-	n, err = s.Step(10)
-	assert.GreaterOrEqual(t, n, 10)
-	assert.NoError(t, err)
-	events, next := s.Events(since)
-	assert.GreaterOrEqual(t, len(events), 10)
-	assert.Equal(t, since+len(events), next)
-}
-
 func TestSessionRejectsBadInput(t *testing.T) {
 	s := newTestSession(t, Raft, 3, false)
 	_, readErr := s.ClientRead(1, "wildly")

@@ -25,7 +25,6 @@ var (
 	ErrLeaseExists   = rpctypes.ErrGRPCLeaseExist
 	ErrLeaseTooLarge = rpctypes.ErrGRPCLeaseTTLTooLarge
 	ErrCorrupt       = rpctypes.ErrGRPCCorrupt
-	ErrTooLarge      = rpctypes.ErrGRPCRequestTooLarge
 	ErrNoAuth        = rpctypes.ErrGRPCAuthNotEnabled
 )
 

@@ -50,17 +50,8 @@ func (b *Batch) Add(z proto.Zxid, txn []byte) {
 	b.End(append(b.Begin(), txn...), z)
 }
 
-// Txns yields the transactions in order. txn shares the memory of the batch and is valid until
+// Txn returns the transaction with index i. It shares the memory of the batch, and is valid until
 // [Batch.Reset].
-func (b *Batch) Txns(yield func(z proto.Zxid, txn []byte) bool) {
-	for i, t := range b.txns {
-		if !yield(t.zxid, b.Txn(i)) {
-			return
-		}
-	}
-}
-
-// Txn returns the transaction with index i, like [Batch.Txns].
 func (b *Batch) Txn(i int) []byte {
 	at, end := 0, b.txns[i].end-eorSize
 	if i > 0 {

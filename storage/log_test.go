@@ -352,3 +352,13 @@ func TestFsyncIsReported(t *testing.T) {
 	assert.Equal(t, []string{versionDir, copyName + ".tmp", versionDir}, synced,
 		"with NoSync, only the record that there are logs is synced")
 }
+
+// Txns yields the transactions in order. txn shares the memory of the batch and is valid until
+// [Batch.Reset].
+func (b *Batch) Txns(yield func(z proto.Zxid, txn []byte) bool) {
+	for i, t := range b.txns {
+		if !yield(t.zxid, b.Txn(i)) {
+			return
+		}
+	}
+}

@@ -2,7 +2,6 @@ package watch
 
 import (
 	"hash/maphash"
-	"math"
 	"slices"
 	"strings"
 
@@ -10,7 +9,7 @@ import (
 )
 
 // ConnID identifies a connection. The caller chooses small numbers below 1<<28, because the
-// registry has arrays indexed by them. It can reuse a number after [Registry.RemoveConn].
+// registry has arrays indexed by them. It can reuse a number once all its watches are removed.
 type ConnID uint32
 
 // Mode is the set of modes in which a connection watches a path in one table. Removing one mode
@@ -200,9 +199,6 @@ func (r *Registry) Remove(c ConnID, path string, t proto.WatcherType) bool {
 	inChild := r.child.remove(path, hash, c, child)
 	return inData || inChild
 }
-
-// RemoveConn removes all watches of a connection. The cost depends only on their number.
-func (r *Registry) RemoveConn(c ConnID) { r.RemoveSome(c, math.MaxInt) }
 
 // RemoveSome removes at most limit watches of a connection from each table. It reports whether the
 // connection has no more.

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"strings"
 	"testing"
@@ -255,3 +256,6 @@ func BenchmarkAddMillion(b *testing.B) {
 		})
 	}
 }
+
+// RemoveConn removes all watches of a connection. The cost depends only on their number.
+func (r *Registry) RemoveConn(c ConnID) { r.RemoveSome(c, math.MaxInt) }

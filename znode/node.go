@@ -103,9 +103,6 @@ func (n *Node) Mzxid() proto.Zxid { return n.mzxid }
 // Pzxid returns the zxid of the transaction that last created or deleted a child.
 func (n *Node) Pzxid() proto.Zxid { return n.pzxid }
 
-// Version returns the version of the node's data.
-func (n *Node) Version() int32 { return n.version }
-
 // Owner returns the raw ephemeral owner (docs/protocol/client.md#node-types).
 func (n *Node) Owner() proto.SessionID { return n.owner }
 

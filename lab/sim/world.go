@@ -276,14 +276,8 @@ func (w *World) addToHash(vs ...uint64) {
 	}
 }
 
-// Hash returns the hash of everything that has happened.
-func (w *World) Hash() uint64 { return w.hash }
-
 // Now returns the virtual time.
 func (w *World) Now() Time { return w.now }
-
-// Steps returns the number of events so far.
-func (w *World) Steps() int { return w.steps }
 
 // Err returns the first violation that a checker has found, or nil.
 func (w *World) Err() error {

@@ -2,9 +2,12 @@ package backend
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -203,7 +206,10 @@ func (g *growth) requireCopies(want string) {
 	other, _ := mustOpen(t, memoryDir(t), g.b.db.Opts().MemTableSize)
 	defer mustClose(t, other)
 	path := filepath.Join(memoryDir(t), "db")
-	require.NoError(t, etcdfile.Create(path, v, nil))
+	require.NoError(t, etcdfile.Send(g.b.View(), memoryDir(t), nil, func(r io.Reader, _ int64) error {
+		file, err := io.ReadAll(r)
+		return errors.Join(err, os.WriteFile(path, file, 0o600))
+	}))
 	_, err := etcdfile.Import(path, g.s.Applied(), other.Commit)
 	require.NoError(t, err)
 	requireRecords(t, "from etcd's file", other, want)

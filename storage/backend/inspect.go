@@ -33,12 +33,6 @@ func Inspect(dir string) (Contents, error) {
 	return c, nil
 }
 
-// Check returns the error of [Inspect].
-func Check(dir string) error {
-	_, err := Inspect(dir)
-	return err
-}
-
 func readContents(dir string) (Contents, error) {
 	if err := checkPlatform(); err != nil {
 		return Contents{}, err

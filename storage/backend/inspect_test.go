@@ -69,3 +69,9 @@ func TestInspectVerifiesValueFiles(t *testing.T) {
 		assert.ErrorIs(t, Check(dir), mvcc.ErrDamaged)
 	}
 }
+
+// Check returns the error of [Inspect].
+func Check(dir string) error {
+	_, err := Inspect(dir)
+	return err
+}

@@ -25,17 +25,6 @@ func EtcdDir(cfg *conf.Config) string {
 	return dir
 }
 
-// CheckEtcd returns an error if missing or damaged etcd keys would prevent the server from
-// starting. It changes nothing. The server must not be running. [Check] also compares the keys
-// with the logs.
-func CheckEtcd(cfg *conf.Config) error {
-	err := keysOf(cfg).CheckKeys()
-	if cfg.Distributed() && errors.As(err, new(*replicastore.KeysError)) {
-		return nil // the leader sends the keys
-	}
-	return err
-}
-
 // Check reads the data directories as a starting server does, but changes nothing. It returns
 // the error with which the start would fail. If a member would start but not vote, problem says
 // why. If a server is running, the error wraps [vfs.ErrLocked].

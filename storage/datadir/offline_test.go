@@ -20,7 +20,6 @@ import (
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
-	"zebu/storage/replicastore"
 	"zebu/test/harness/must"
 )
 
@@ -167,7 +166,6 @@ func TestCheckPredictsTheStartAndChangesNothing(t *testing.T) {
 			broken.Quorum.Standalone = false
 		} else {
 			assert.NoError(t, err, c.name)
-			assert.NoError(t, CheckEtcd(broken), "a leader sends the keys")
 			broken = standalone(broken)
 		}
 		_, err = Check(broken)
@@ -175,7 +173,6 @@ func TestCheckPredictsTheStartAndChangesNothing(t *testing.T) {
 		assert.NotContains(t, err.Error(), "rejoin", "that would wipe the only copy")
 		assert.Equal(t, before, contents(t, broken.DataDir), c.name)
 	}
-	assert.ErrorAs(t, CheckEtcd(standalone(damaged(t, cfg, "etcd/0", ""))), new(*replicastore.KeysError))
 
 	store := must.Get(storage.Open(StorageOptions(cfg, zap.NewNop())))(t)
 	defer store.Close()

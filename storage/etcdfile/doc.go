@@ -1,8 +1,7 @@
 // Package etcdfile writes and reads database files of etcd 3.6.
 //
-// [Send] and [Create] write zebu's etcd key space as such a file. It is the file that `etcdctl
-// snapshot save` saves, and from which `etcdutl snapshot restore` creates a member. [Import] reads
-// such a file.
+// [Send] writes zebu's etcd key space as such a file. It is the file that `etcdctl snapshot save`
+// saves, and from which `etcdutl snapshot restore` creates a member. [Import] reads such a file.
 //
 // # File format
 //

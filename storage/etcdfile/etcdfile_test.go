@@ -300,3 +300,19 @@ func TestImportLockedFile(t *testing.T) {
 	assert.NotErrorIs(t, err, ErrFile)
 	assert.Contains(t, err.Error(), "stop etcd")
 }
+
+// Create writes the database of a view to a new file and syncs it.
+func Create(path string, v mvcc.View, members []*pb.Member) error {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("create etcd database: %w", err)
+	}
+	planned, err := plan(v, members)
+	if err == nil {
+		err = write(syncedFile{f}, v, members, planned)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(fmt.Errorf("create etcd database %s: %w", path, err), os.Remove(path))
+	}
+	return nil
+}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 
@@ -41,22 +40,6 @@ func Send(
 	err = send(s, planned.size())
 	if err := errors.Join(err, s.close()); err != nil {
 		return fmt.Errorf("write etcd database: %w", err)
-	}
-	return nil
-}
-
-// Create writes the database of a view to a new file and syncs it.
-func Create(path string, v mvcc.View, members []*pb.Member) error {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return fmt.Errorf("create etcd database: %w", err)
-	}
-	planned, err := plan(v, members)
-	if err == nil {
-		err = write(syncedFile{f}, v, members, planned)
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return errors.Join(fmt.Errorf("create etcd database %s: %w", path, err), os.Remove(path))
 	}
 	return nil
 }

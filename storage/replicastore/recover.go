@@ -105,18 +105,6 @@ func (h *History) Check() (*Recovered, error) {
 	return &r.Recovered, nil
 }
 
-// CheckKeys is the part of [History.Check] that needs no logs: it returns an error if the current
-// key space is missing or damaged, or has no space.
-func (k *Keys) CheckKeys() error {
-	r := &recoverer{h: &History{Keys: k}, dryRun: true}
-	r.openCurrent()
-	if errors.Is(r.currentErr, ErrNoKeys) {
-		_, err := k.Engine.Inspect(k.path("0"))
-		return err
-	}
-	return r.currentErr
-}
-
 // run carries out the steps of [History.Recover]. A dry run ends when step 4 has chosen the keys.
 func (r *recoverer) run() error {
 	if r.h.Keys != nil {

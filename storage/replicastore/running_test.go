@@ -138,14 +138,12 @@ func TestStartWithLargeLogs(t *testing.T) {
 func TestMalformedCurrentNamesNoDirectory(t *testing.T) {
 	s := newPlainServer(t, "standalone")
 	s.run("a")
-	require.NoError(t, s.h.Keys.CheckKeys())
 	for _, text := range []string{"", "0", "0 x", ". 0", ".. 0", "0/. 0", "../etcd/0 0"} {
 		s.write("etcd/"+currentName, text)
 		_, err := s.h.Keys.OpenCurrent()
 		assert.ErrorIs(t, err, errMalformed, "%q", text)
 		_, err = s.h.Keys.ReplacedDirs()
 		assert.ErrorIs(t, err, errMalformed, "%q", text)
-		assert.ErrorIs(t, s.h.Keys.CheckKeys(), errMalformed, "%q", text)
 	}
 }
 

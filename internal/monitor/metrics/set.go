@@ -80,9 +80,6 @@ func (s *SummarySet) create(key string) *Summary {
 	return m
 }
 
-// Advanced reports whether mntr prints percentiles of the summaries.
-func (s *SummarySet) Advanced() bool { return s.advanced }
-
 // Each calls yield for all keys in sorted order.
 func (s *SummarySet) Each(yield func(key string, m *Summary)) { s.byKey.each(yield) }
 

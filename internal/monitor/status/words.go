@@ -152,9 +152,6 @@ var wordNames = func() [][4]byte {
 // billion.
 func IsWord(first [4]byte) bool { return slices.Contains(wordNames, first) }
 
-// IsWord calls the function [IsWord].
-func (r *Report) IsWord(first [4]byte) bool { return IsWord(first) }
-
 // Allows reports whether the whitelist contains the word.
 func (r *Report) Allows(word string) bool { return r.allowed[word] }
 

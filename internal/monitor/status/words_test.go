@@ -260,7 +260,7 @@ func TestGoClientParses(t *testing.T) {
 				return
 			}
 			var first [4]byte
-			if _, err := c.Read(first[:]); err == nil && r.IsWord(first) {
+			if _, err := c.Read(first[:]); err == nil && status.IsWord(first) {
 				_ = r.Run(c, string(first[:]))
 			}
 			_ = c.Close()
