@@ -90,8 +90,8 @@ func cost(request Message) int64 {
 	return 0
 }
 
-// GrowsDatabase reports whether a request may add to the size. Such a request is refused when there is no
-// space.
+// GrowsDatabase reports whether a request may add to the size. Such a request is refused when there
+// is no space.
 func GrowsDatabase(request Message) bool { return cost(request) > 0 }
 
 func costOf(ops []*pb.RequestOp) (sum int64) {

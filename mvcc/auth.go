@@ -8,8 +8,8 @@ import (
 
 // Authority manages users and roles as a part of the replicated state. It keeps its records in its
 // Store, with [Store.SetAuth], so they change in the same batch as everything else. It must be
-// deterministic: random numbers and hashes are in the request. Package etcdauth implements etcd's users
-// and roles.
+// deterministic: random numbers and hashes are in the request. Package etcdauth implements etcd's
+// users and roles.
 type Authority interface {
 	// Permit checks whether the record's user may do this at the time when the record is applied.
 	// It returns nil, or the error for the client.

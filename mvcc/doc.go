@@ -16,13 +16,14 @@
 // state and calls [Store.StartApply] if one of its clients waits, or else [Store.Replay]. It passes
 // the result to [Hub.Publish]. [Values.Fill] completes the response without the lock. For other
 // transactions the server calls [Store.Advance]. After a batch of transactions, it calls
-// [Store.TakeBatch]. Another goroutine commits the batch, and the server then calls [Store.BatchCommitted],
-// again with the lock held. So neither the log nor an apply waits for the storage.
+// [Store.TakeBatch]. Another goroutine commits the batch, and the server then calls
+// [Store.BatchCommitted], again with the lock held. So neither the log nor an apply waits for the
+// storage.
 //
 // Start. The server calls [Open] and replays the log from [Store.Applied] on. If the log ends
 // before that, it has lost transactions that the storage has, and the storage must be filled again.
-// Before old logs are deleted, the server calls [Store.ForceTakeBatch], commits the batch and syncs the
-// storage. Then the logs up to the synced zxid are no longer needed.
+// Before old logs are deleted, the server calls [Store.ForceTakeBatch], commits the batch and syncs
+// the storage. Then the logs up to the synced zxid are no longer needed.
 //
 // Reads. [Store.StartRange] and [Store.StartHash] need the read lock; Finish does not. A
 // linearizable read must first wait until the local state has reached the read index that a quorum

@@ -118,7 +118,8 @@ func (s *Store) Empty() bool {
 func (s *Store) Size() int64 { return s.size }
 
 // Advance records that all transactions up to z have been handled, and that the new ones were not
-// for the etcd key space. The storage gets the zxid with the next batch, or with [Store.ForceTakeBatch].
+// for the etcd key space. The storage gets the zxid with the next batch, or with
+// [Store.ForceTakeBatch].
 func (s *Store) Advance(z proto.Zxid) {
 	if z > s.meta.Applied {
 		s.meta.Applied = z
@@ -135,10 +136,10 @@ func (s *Store) BatchSize() (n, bytes int) {
 	return n, bytes
 }
 
-// TakeBatch returns the changes since the last call as a batch to commit, or nil if there are none. Many
-// changes are split into several batches, so the caller must call TakeBatch until it returns nil. It
-// must commit the batches in the order in which it has taken them. Until [Store.BatchCommitted] is called,
-// the changes in a batch are read from memory.
+// TakeBatch returns the changes since the last call as a batch to commit, or nil if there are none.
+// Many changes are split into several batches, so the caller must call TakeBatch until it returns
+// nil. It must commit the batches in the order in which it has taken them. Until
+// [Store.BatchCommitted] is called, the changes in a batch are read from memory.
 func (s *Store) TakeBatch() *Batch {
 	if b := s.takeFullBatch(); b != nil {
 		return b
@@ -151,8 +152,8 @@ func (s *Store) TakeBatch() *Batch {
 	return s.ForceTakeBatch()
 }
 
-// ForceTakeBatch is like TakeBatch, but returns a batch even if only the zxid has changed. It is called
-// before logs are deleted, so that transactions that were not for the key space need not be
+// ForceTakeBatch is like TakeBatch, but returns a batch even if only the zxid has changed. It is
+// called before logs are deleted, so that transactions that were not for the key space need not be
 // replayed.
 func (s *Store) ForceTakeBatch() *Batch {
 	if b := s.takeFullBatch(); b != nil {

@@ -67,8 +67,8 @@ func TestNotificationForms(t *testing.T) {
 	}
 }
 
-// TestNotificationGolden checks the exact bytes. test/interop/ensemble/election_test.go compares them
-// with those of Apache's servers.
+// TestNotificationGolden checks the exact bytes. test/interop/ensemble/election_test.go compares
+// them with those of Apache's servers.
 func TestNotificationGolden(t *testing.T) {
 	n := Notification{Leader: 1, Zxid: 0x100000002, Round: 1, PeerEpoch: 1, Version: 2, Config: "server.1=h:1:2:participant\nversion=0"}
 	want := "00000000" + "0000000000000001" + "0000000100000002" + "0000000000000001" + "0000000000000001" + "00000002" + "00000024" +

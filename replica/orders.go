@@ -10,8 +10,8 @@ import (
 	"zebu/replica/internal/requests"
 )
 
-// This file plans and enforces admin actions (rate limits and session termination). Package adminaction
-// defines them; "order" is their older name.
+// This file plans and enforces admin actions (rate limits and session termination). Package
+// adminaction defines them; "order" is their older name.
 //
 // To terminate a session, each server closes the session's connections without a response, as if
 // the network had failed. The session then expires normally. So no session lease is cut short, and

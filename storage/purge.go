@@ -50,8 +50,8 @@ func (s *Store) PurgePeriods(keep int, p Period) error {
 	return nil
 }
 
-// RetainLogsAfter makes [Store.Purge] keep the logs with the transactions after z, if needed is set. It
-// replaces the previous call. It has no effect on [PurgeFiles].
+// RetainLogsAfter makes [Store.Purge] keep the logs with the transactions after z, if needed is
+// set. It replaces the previous call. It has no effect on [PurgeFiles].
 func (s *Store) RetainLogsAfter(z proto.Zxid, needed bool) {
 	if needed {
 		s.keepAfter.Store(&z)

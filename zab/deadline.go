@@ -174,8 +174,9 @@ const (
 	heldOverhead = 64
 )
 
-// ReceiveBufferFull reports whether the caller must pass in no more packets until a write has completed. That
-// happens only with a leader that sends its backlog without waiting for the learner.
+// ReceiveBufferFull reports whether the caller must pass in no more packets until a write has
+// completed. That happens only with a leader that sends its backlog without waiting for the
+// learner.
 func (l *Learner) ReceiveBufferFull() bool { return l.heldBytes > maxHeldBytes && !l.ended }
 
 func (l *Learner) holdsPackets() bool {

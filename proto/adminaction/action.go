@@ -1,5 +1,5 @@
-// Package adminaction has what an administrator has ordered against clients: limits for a time, and the
-// end of sessions (docs/protocol/administration.md#admin-actions). It is a core.
+// Package adminaction has what an administrator has ordered against clients: limits for a time, and
+// the end of sessions (docs/protocol/administration.md#admin-actions). It is a core.
 //
 // The orders are the data of one znode. So they last through elections and restarts, and servers
 // that do not obey them replicate them like any other data.

@@ -47,7 +47,8 @@ type Node interface {
 	// ShedConnections closes each connection with a probability in percent, and returns how many it
 	// has closed. The sessions stay.
 	ShedConnections(percentage int) int
-	// AdminAction returns when this server obeys the order, and records an event. A refusal is an error.
+	// AdminAction returns when this server obeys the order, and records an event. A refusal is an
+	// error.
 	AdminAction(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
 	// AdminActions returns the limits that apply now, and the sessions that are about to end.
 	AdminActions() adminaction.List

@@ -1,5 +1,6 @@
-// Package clientlimit has the limits that an operator can set for clients (docs/overload.md#limits). It
-// measures the rates of both APIs, and reports clients that exceed any limit.
+// Package clientlimit has the limits that an operator can set for clients
+// (docs/overload.md#limits). It measures the rates of both APIs, and reports clients that exceed
+// any limit.
 //
 // No limit can make replicas differ or change the order of a session:
 //

@@ -1,5 +1,5 @@
-// Package configcheck finds what would prevent the start of a server: errors in its configuration, in
-// the files that this names, and on this machine. A starting server and 'zebu config check' call
+// Package configcheck finds what would prevent the start of a server: errors in its configuration,
+// in the files that this names, and on this machine. A starting server and 'zebu config check' call
 // the same checks. None of them changes a file.
 package configcheck
 

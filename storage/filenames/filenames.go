@@ -1,5 +1,5 @@
-// Package filenames names each file of a data directory. docs/reference/files.md says what the files
-// contain, and a test compares that page with [Table].
+// Package filenames names each file of a data directory. docs/reference/files.md says what the
+// files contain, and a test compares that page with [Table].
 //
 // Operators' scripts find ZooKeeper's files by the words "log" and "snapshot". So no name that zebu
 // has added contains either word.

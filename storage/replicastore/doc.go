@@ -1,5 +1,5 @@
-// Package replicastore is the recovery of a server: how its logs, snapshots, epochs and etcd keys are
-// read at the start, and in which order they are changed. The server, the simulator and "zebu
+// Package replicastore is the recovery of a server: how its logs, snapshots, epochs and etcd keys
+// are read at the start, and in which order they are changed. The server, the simulator and "zebu
 // config check" all call it. It has no goroutine and no clock.
 //
 // # The keys belong to their log

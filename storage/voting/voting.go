@@ -23,8 +23,8 @@ import (
 // fileName is the file of [storage.Store.Voters].
 const fileName = filenames.Voters
 
-// The file has one of these lines, or [replica.VotingRecord].LastVoters. Holders may follow on a second
-// line. Release 0.5.0 reads both lines as one set of voters.
+// The file has one of these lines, or [replica.VotingRecord].LastVoters. Holders may follow on a
+// second line. Release 0.5.0 reads both lines as one set of voters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
 	takesOver     = "takes over from a leader without keys"

@@ -1,5 +1,5 @@
-// Package logspool keeps a log that hangs from stopping the program that writes it. Standard error can
-// be a pipe that is not read, or a file on a disk that hangs.
+// Package logspool keeps a log that hangs from stopping the program that writes it. Standard error
+// can be a pipe that is not read, or a file on a disk that hangs.
 package logspool
 
 import (

@@ -9,8 +9,8 @@ import (
 	"zebu/test/harness/must"
 )
 
-// After Sync, a purge may remove the logs. Package replicastore tests that the keys then survive a power
-// cut up to the zxid that it has recorded.
+// After Sync, a purge may remove the logs. Package replicastore tests that the keys then survive a
+// power cut up to the zxid that it has recorded.
 func TestSyncMakesAllChangesDurable(t *testing.T) {
 	withService(t, func(t *testing.T, s *Service) {
 		s.apply(t, &pb.PutRequest{Key: testKey})

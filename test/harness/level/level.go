@@ -5,8 +5,8 @@
 //     it, but under interop only for the tests in ../../tools/runtests/ci.txt
 //   - long: also the suites of other projects, and all cases and rounds. A release needs it
 //
-// Only test functions may call this package, because ../../tools/runtests/run.sh looks there for the tests
-// that do more at a higher level.
+// Only test functions may call this package, because ../../tools/runtests/run.sh looks there for
+// the tests that do more at a higher level.
 package level
 
 import (

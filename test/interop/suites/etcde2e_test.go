@@ -1,7 +1,7 @@
 package suites
 
-// These patterns divide tests/e2e of etcd 3.6.16. test/interop/README.md#etcd-and-kubernetes-test-suites
-// has the reasons of e2eLeftOut too.
+// These patterns divide tests/e2e of etcd 3.6.16.
+// test/interop/README.md#etcd-and-kubernetes-test-suites has the reasons of e2eLeftOut too.
 
 // e2eSuite has the tests that run, unless they are left out.
 var e2eSuite = []string{

@@ -1,5 +1,5 @@
-// Package clientactions is 'zebu limit' and 'zebu end-session'. It sends an order to one member, which
-// passes it on to the leader.
+// Package clientactions is 'zebu limit' and 'zebu end-session'. It sends an order to one member,
+// which passes it on to the leader.
 package clientactions
 
 import (

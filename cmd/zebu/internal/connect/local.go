@@ -1,9 +1,9 @@
 // Package connect decides at which addresses, and with which certificates and credentials, the
 // commands reach servers. On a server's machine, its zoo.cfg provides the defaults.
 //
-// Each member announces its ports at the end of its heartbeats (package memberinfo), and gives all that
-// it has heard to the word addr and the route /addresses. [Target.Find] asks the named servers for
-// the others, and checks each address without credentials before it gets any. Members on this
+// Each member announces its ports at the end of its heartbeats (package memberinfo), and gives all
+// that it has heard to the word addr and the route /addresses. [Target.Find] asks the named servers
+// for the others, and checks each address without credentials before it gets any. Members on this
 // machine also have a local socket (package localsocket), which needs and gets none.
 package connect
 

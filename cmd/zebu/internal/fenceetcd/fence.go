@@ -1,6 +1,6 @@
-// Package fenceetcd is 'zebu fence-etcd'. It makes a cluster of etcd or zebu refuse writes, with the
-// alarm CORRUPT, and can save a snapshot that has all writes before that. It compares the voters
-// while lifting the fence is still the whole rollback.
+// Package fenceetcd is 'zebu fence-etcd'. It makes a cluster of etcd or zebu refuse writes, with
+// the alarm CORRUPT, and can save a snapshot that has all writes before that. It compares the
+// voters while lifting the fence is still the whole rollback.
 //
 // These are compared:
 //
