@@ -95,7 +95,8 @@ func TestWhenAVoterStandsBack(t *testing.T) {
 		s.hear(2, c.report, c.cannotReach...)
 		s.hear(3, proto.Report{Abstains: true})
 		list := (&scriptRunner{T: t}).list
-		assert.Equal(t, list(c.unreachable), s.StandBackReason().Unreachable.IDs(), c.name+": unreachable")
+		assert.Equal(t, list(c.unreachable), s.StandBackReason().Unreachable.IDs(),
+			c.name+": unreachable")
 		assert.Equal(t, list(c.ahead), s.StandBackReason().Ahead.IDs(), c.name+": ahead")
 		assert.Equal(t, c.unreachable == "", s.Vote().Leader == 1, c.name+": is a candidate")
 	}

@@ -169,7 +169,8 @@ func (e *Election) findEnded() {
 	}
 	for _, id := range e.voters.IDs() {
 		h := e.peers.Last(id)
-		if h != nil && h.Serving && e.QuorumCannotReach(h.Leader, e.peers.IsUnresponsive(h.Leader)) {
+		if h != nil && h.Serving &&
+			e.QuorumCannotReach(h.Leader, e.peers.IsUnresponsive(h.Leader)) {
 			e.ended = proto.Leadership{Leader: h.Leader, Epoch: h.Epoch}
 		}
 	}

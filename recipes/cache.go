@@ -285,7 +285,7 @@ func (c *cache) applyData(ctx context.Context, p string, o outcome[partValue]) e
 	if p != c.root {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.nodes[path.Dir(p)].children[path.Base(p)] = false // a listing removes it, or reads it again
+		c.nodes[path.Dir(p)].children[path.Base(p)] = false // a listing removes or rereads it
 		return nil
 	}
 	c.remove(p)

@@ -23,7 +23,8 @@ func TestListsAreComplete(t *testing.T) {
 	ctx, base, c := testContext(t), uniquePath(t), client(t)
 	fill(t, c, base+"/s", n, []byte("{}"), numbered("a"))
 	lists, groups := make(chan []Instance, 100), make(chan map[string][]byte, 100)
-	must.Get(NewRegistry(client(t), base, CuratorServices).Discover(ctx, "s", func(l []Instance) { lists <- l }))(t)
+	r := NewRegistry(client(t), base, CuratorServices)
+	must.Get(r.Discover(ctx, "s", func(l []Instance) { lists <- l }))(t)
 	g := NewGroup(client(t), base+"/s")
 	go func() { _ = g.Watch(ctx, func(m map[string][]byte) { groups <- m }) }()
 	require.Len(t, lists, 1)
@@ -31,8 +32,9 @@ func TestListsAreComplete(t *testing.T) {
 	assert.Len(t, receive(t, groups, "the members"), n)
 	var ops []any
 	for i := range n {
-		ops = append(ops, &zk.DeleteRequest{Path: base + "/s/" + numbered("a")(i), Version: -1},
-			&zk.CreateRequest{Path: base + "/s/" + numbered("b")(i), Data: []byte("{}"), Acl: c.acl})
+		old, next := base+"/s/"+numbered("a")(i), base+"/s/"+numbered("b")(i)
+		ops = append(ops, &zk.DeleteRequest{Path: old, Version: -1},
+			&zk.CreateRequest{Path: next, Data: []byte("{}"), Acl: c.acl})
 	}
 	must.Get(c.multi(ctx, ops...))(t)
 	list, members := receive(t, lists, "the new instances"), receive(t, groups, "the new members")

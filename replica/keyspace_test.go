@@ -89,7 +89,8 @@ func TestCallsNeedKeysAndALeader(t *testing.T) {
 	reconfig := f.ask(&Call{Reconfig: &Reconfiguration{Leaving: "2"}})
 	f.commit()
 	f.wantCalls(nil, reconfig)
-	assert.Equal(f.t, proto.ErrReconfigDisabled, reconfig.Reconfig.Code, "result of a reconfiguration")
+	assert.Equal(f.t, proto.ErrReconfigDisabled, reconfig.Reconfig.Code,
+		"result of a reconfiguration")
 }
 
 func TestReadPointsShareQuestionsAndWaitForTheirZxid(t *testing.T) {

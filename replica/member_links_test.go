@@ -264,7 +264,8 @@ func (e *cluster) spoil(apart bool, ids ...proto.ServerID) {
 func (e *cluster) wantKeys(want replica.ComparisonResult, ids ...proto.ServerID) {
 	e.t.Helper()
 	for _, id := range ids {
-		assert.Equal(e.t, want, e.nodes[id].KeyComparison(), fmt.Sprint("key comparison of server ", id))
+		assert.Equal(e.t, want, e.nodes[id].KeyComparison(),
+			fmt.Sprint("key comparison of server ", id))
 	}
 }
 

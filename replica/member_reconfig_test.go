@@ -57,9 +57,11 @@ func TestMemberThatIsReplacedWaitsForItsLearners(t *testing.T) {
 func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
 	e := servingCluster(t, "vvvo")
 	n := e.nodes[1]
-	assert.Equal(t, "no commit in epoch 1", n.VotingRecord().LastVoters, "voters before the first commit")
+	assert.Equal(t, "no commit in epoch 1", n.VotingRecord().LastVoters,
+		"voters before the first commit")
 	n.connect()
-	assert.Equal(t, replica.VotingRecord{LastVoters: "1 2 3", Holders: "1 2 3 4"}, n.VotingRecord(), "voters")
+	assert.Equal(t, replica.VotingRecord{LastVoters: "1 2 3", Holders: "1 2 3 4"}, n.VotingRecord(),
+		"voters")
 	n.reconfigure("", "2")
 	assert.Equal(t, replica.VotingRecord{LastVoters: "1 3", Holders: "1 3 4"}, n.VotingRecord(), "voters after a removal")
 	assert.Nil(t, n.LastSeen(), "LastSeen")

@@ -81,7 +81,8 @@ func TestFollowerOfAnEarlierReleaseCountsItsOwnVotersAsHolders(t *testing.T) {
 	}
 	n := e.add(1)
 	e.await(60*tickTime, n.Serving)
-	require.Equal(t, replica.VotingRecord{LastVoters: "1 2 3 4", Lineage: lineage}, n.VotingRecord())
+	require.Equal(t, replica.VotingRecord{LastVoters: "1 2 3 4", Lineage: lineage},
+		n.VotingRecord())
 }
 
 // Release 0.5.0 votes for any intact half, and its ACKEPOCH ends after the epoch.

@@ -43,7 +43,8 @@ func (x exclusive) closeTerminated(c *conns.Conn) {
 func (x exclusive) enforceAdminActions() {
 	var data []byte
 	tree := x.state.Tree
-	if n := tree.Lookup(adminaction.Path); n != nil && slices.Equal(tree.ACL(n), adminaction.ACL()) {
+	n := tree.Lookup(adminaction.Path)
+	if n != nil && slices.Equal(tree.ACL(n), adminaction.ACL()) {
 		data = n.Data()
 	}
 	if string(data) == x.orders.data {

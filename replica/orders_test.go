@@ -55,7 +55,8 @@ func TestEndedSessionIsCutOffAndExpiresAfterItsTimeout(t *testing.T) {
 		for _, asked := range []proto.ServerID{1, 2, 3, 4} {
 			e := servingCluster(t, "vvvo", timing)
 			c := e.nodes[1].connect()
-			assert.Equal(t, adminaction.Answer{Timeout: 30_000}, e.nodes[asked].endSession(c.Session))
+			assert.Equal(t, adminaction.Answer{Timeout: 30_000},
+				e.nodes[asked].endSession(c.Session))
 			e.nodes[1].wantSent("after the order", c, "createSession", "end")
 
 			e.pass(20_000)

@@ -313,7 +313,8 @@ func (e *ensemble) expireSessions() { e.change(e.member.Tick) }
 // faster than the disk writes.
 func (e *ensemble) diskIsBehind() bool {
 	logIsBehind := e.log.full() && !e.leadsPastLog()
-	return logIsBehind || e.otherFilesAreBehind() || e.keys.IsBacklogFull() || e.member.ReceiveBufferFull()
+	return logIsBehind || e.otherFilesAreBehind() || e.keys.IsBacklogFull() ||
+		e.member.ReceiveBufferFull()
 }
 
 // waitsForDisk reports whether an iteration does not count as progress, because of a disk. behind

@@ -33,7 +33,8 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	case zab.SaveConfig:
 		e.log.enqueueFunc(func() error { return e.files.SaveSeen(config) }, wrote)
 	case zab.InstallSnapshot:
-		img, keys, tail := e.member.ReceivedSnapshot(), e.links.TakeStaged(), e.member.ReceivedSnapshotTail()
+		img, tail := e.member.ReceivedSnapshot(), e.member.ReceivedSnapshotTail()
+		keys := e.links.TakeStaged()
 		tree, _ := e.member.TreeState()
 		if e.member.Recovery().Joins != 0 {
 			e.save(func() error { e.history.SetGivenUp(); return nil })

@@ -48,7 +48,8 @@ func writeDuringSnapshot(t *testing.T, cutAt int) (reached bool) {
 	var isWriting atomic.Bool
 	inSync, goOn := make(chan struct{}), make(chan struct{})
 	pause := func(name string) {
-		isOwn := strings.HasPrefix(name, cfg.DataDir) && filepath.Base(name) != filenames.HistoryEndCopy
+		isOwn := strings.HasPrefix(name, cfg.DataDir) &&
+			filepath.Base(name) != filenames.HistoryEndCopy
 		if isOwn && isWriting.Load() {
 			inSync <- struct{}{}
 			<-goOn

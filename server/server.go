@@ -166,7 +166,9 @@ func New(opt Options) (*Server, error) {
 }
 
 // makeParts creates the parts that every server has.
-func (s *Server) makeParts(files *replicastore.History, r *replicastore.Recovered, writer *logWriter) {
+func (s *Server) makeParts(
+	files *replicastore.History, r *replicastore.Recovered, writer *logWriter,
+) {
 	handle := newLoopHandle(s.env)
 	writer.turns = handle.turns
 	r.Replica.KeepEndings(journal.MaxNames)

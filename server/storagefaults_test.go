@@ -59,7 +59,8 @@ func TestRestoreThatCannotBeWrittenStopsTheServer(t *testing.T) {
 		var broken atomic.Bool
 		cfg := zktest.Config(t)
 		s, failed := startFaulty(t, cfg, func(op vfs.Op, name string) *vfs.Fault {
-			isSnapshot := strings.HasPrefix(filenames.Original(filepath.Base(name)), filenames.Snapshot)
+			isSnapshot := strings.HasPrefix(filenames.Original(filepath.Base(name)),
+				filenames.Snapshot)
 			if broken.Load() && op == vfs.OpWrite && isSnapshot {
 				return &vfs.Fault{Err: syscall.EIO}
 			}

@@ -133,7 +133,8 @@ func TestFullDataDirDoesNotFailTheLog(t *testing.T) {
 		return nil
 	})
 	s, _, _, _ := restore(t, opt)
-	require.NoError(t, errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncHistoryEnd(), s.Truncate(5),
+	require.NoError(t, errors.Join(s.Log().Append(batchOf(11, 11, 1)), s.SyncHistoryEnd(),
+		s.Truncate(5),
 		s.Close()))
 	last, damage := restoreOnce(t, opt)
 	assert.Empty(t, damage)

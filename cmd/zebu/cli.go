@@ -118,7 +118,9 @@ func newCLICommand() *cobra.Command {
 
 // parseCLIFlags parses the flags before the command; -server and --server are the same. It returns
 // help=true for -h and -help.
-func parseCLIFlags(o *shell.Options, server *connect.Options, args []string) (help bool, err error) {
+func parseCLIFlags(
+	o *shell.Options, server *connect.Options, args []string,
+) (help bool, err error) {
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		name, value, given := strings.Cut(strings.TrimPrefix(args[0][1:], "-"), "=")
 		if name == "c" {

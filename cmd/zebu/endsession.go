@@ -41,7 +41,8 @@ func newEndSessionCommand() *cobra.Command {
 			session := args[0]
 			field := func(string) string { return session }
 			isPath := strings.HasPrefix(session, "/")
-			if _, err := clientlimit.ParseRequest(adminaction.EndSession, field); err != nil && !isPath {
+			_, err := clientlimit.ParseRequest(adminaction.EndSession, field)
+			if err != nil && !isPath {
 				return usage(cmd, err)
 			}
 			flags.servers.options.AppliesChroot = isPath

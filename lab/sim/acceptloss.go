@@ -99,7 +99,7 @@ func (w *World) prepareOthers(x *disaster, h *Host) (followers []*Host, rival *H
 		case isIntact && others <= own:
 			w.check.count("older members follow")
 		case r.chance(2) && len(o.files(filenames.HistoryEnd)) > 0:
-			for _, name := range slices.Concat(o.files(filenames.Log), o.files(filenames.Snapshot)) {
+			for _, name := range append(o.files(filenames.Log), o.files(filenames.Snapshot)...) {
 				o.destroy(missingFile, name, 0)
 			}
 			w.check.count("damaged members follow")

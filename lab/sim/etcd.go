@@ -28,7 +28,8 @@ func (h *Host) storeEtcd() {
 			if len(v.Tail) > 0 {
 				h.w.check.count("etcd transactions sent after an image")
 			}
-			if err := replicastore.SendKeys(&snapshot.keys, h.etcd.Storage.View(), v.Tail); err != nil {
+			err := replicastore.SendKeys(&snapshot.keys, h.etcd.Storage.View(), v.Tail)
+			if err != nil {
 				h.w.recordFailure("server %d: %v", h.id, err)
 			}
 		}

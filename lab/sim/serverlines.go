@@ -275,7 +275,7 @@ func (e *editor) loseDisks(next *quorum.Config) {
 			continue
 		}
 		if r.chance(4) && h.keepMark() {
-			for _, name := range slices.Concat(h.files(filenames.Log), h.files(filenames.Snapshot)) {
+			for _, name := range append(h.files(filenames.Log), h.files(filenames.Snapshot)...) {
 				h.destroy(missingFile, name, 0)
 			}
 			h.lost, h.logged, h.entered, h.epochs = true, 0, 0, epochRecord{}

@@ -49,7 +49,9 @@ type Node interface {
 	ShedConnections(percentage int) int
 	// AdminAction returns when this server obeys the order, and records an event. A refusal is an
 	// error.
-	AdminAction(ctx context.Context, r adminaction.Request, by audit.Caller) (adminaction.Answer, error)
+	AdminAction(
+		ctx context.Context, r adminaction.Request, by audit.Caller,
+	) (adminaction.Answer, error)
 	// AdminActions returns the limits that apply now, and the sessions that are about to end.
 	AdminActions() adminaction.List
 	// SessionOf returns the owner of an ephemeral node.

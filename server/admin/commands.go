@@ -137,7 +137,12 @@ var table = []*command{
 		mutates: true,
 		run:     snapshot,
 	},
-	{names: []string{"stat_reset", "srst"}, mutates: true, need: httpaccess.Diagnostics, run: statReset},
+	{
+		names:   []string{"stat_reset", "srst"},
+		mutates: true,
+		need:    httpaccess.Diagnostics,
+		run:     statReset,
+	},
 	{names: []string{"stats", "stat"}, need: httpaccess.Diagnostics, run: stats},
 	{
 		names:          []string{"system_properties", "sysp"},

@@ -90,7 +90,8 @@ func snapshotHeader(zxid, size int64) map[string]string {
 }
 
 func (c *commands) streamSnapshot() (reply, error) {
-	f, err := os.CreateTemp(c.TempDir, filenames.Aside(filenames.Temporary, filenames.Snapshot)+"stream-*")
+	prefix := filenames.Aside(filenames.Temporary, filenames.Snapshot)
+	f, err := os.CreateTemp(c.TempDir, prefix+"stream-*")
 	if err != nil {
 		return reply{}, err
 	}
@@ -128,8 +129,10 @@ func restore(c *commands, r *request) reply {
 	}
 	start := time.Now()
 	body := &admittedReader{
-		r:     &deadlineReader{r: r.Body, rc: http.NewResponseController(r.w)},
-		admit: func() error { return c.Guard.Admit(r.Context(), httpaccess.Administration, r.visit) },
+		r: &deadlineReader{r: r.Body, rc: http.NewResponseController(r.w)},
+		admit: func() error {
+			return c.Guard.Admit(r.Context(), httpaccess.Administration, r.visit)
+		},
 	}
 	zxid, err := c.Report.RestoreSnapshot(body)
 	if body.refusal != nil && err != nil {

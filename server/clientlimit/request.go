@@ -29,7 +29,9 @@ const Fencing = "A hung process may resume and act as if it still held its locks
 
 // ParseRequest returns the request that a person has typed. field returns the text of address,
 // identity, requests, bytes, for or session, or "".
-func ParseRequest(action adminaction.Action, field func(string) string) (r adminaction.Request, err error) {
+func ParseRequest(
+	action adminaction.Action, field func(string) string,
+) (r adminaction.Request, err error) {
 	r.Action = action
 	if action == adminaction.EndSession {
 		ids := userinput.IDs(field("session")) // client libraries print decimal ids

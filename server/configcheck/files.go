@@ -22,7 +22,8 @@ func fileErrors(c *conf.Config) []error {
 			errs = append(errs, err)
 		}
 	}
-	if _, err := etcdauth.New(etcdauth.Options{Tokens: c.Etcd.AuthToken, Log: zap.NewNop()}); err != nil {
+	tokens := etcdauth.Options{Tokens: c.Etcd.AuthToken, Log: zap.NewNop()}
+	if _, err := etcdauth.New(tokens); err != nil {
 		errs = append(errs, c.Fault("etcd.authToken", err.Error()))
 	}
 	if c.Audit && c.AuditFile.Path != "" {

@@ -170,7 +170,8 @@ func TestEtcdUsers(t *testing.T) {
 
 func TestHistoryFailsIfTheVisitorCannotBeChecked(t *testing.T) {
 	f := start(t)
-	f.Guard.Inspect = func(context.Context, httpaccess.Need, *httpaccess.Visit, *httpaccess.Facts) error {
+	f.Guard.Inspect = func(context.Context, httpaccess.Need, *httpaccess.Visit,
+		*httpaccess.Facts) error {
 		return errNotServing
 	}
 	f.want(asOwner, "znode/history", named("/"), 503)

@@ -98,7 +98,8 @@ func (c *console) identityOf(r *request, e *editedEntry, old []proto.ACL) (proto
 		return proto.ID{Scheme: e.Scheme, ID: e.ID}, nil
 	}
 	// The hash depends on the settings, so it is taken from a visitor with this password.
-	v := httpaccess.Visit{Scheme: e.Scheme, Data: e.ID + ":" + e.Password, Remote: r.remote().Addr()}
+	login := e.ID + ":" + e.Password
+	v := httpaccess.Visit{Scheme: e.Scheme, Data: login, Remote: r.remote().Addr()}
 	if err := c.Guard.Inspect(r.ctx, httpaccess.Znodes, &v, &httpaccess.Facts{}); err != nil {
 		return proto.ID{}, err
 	}

@@ -41,7 +41,7 @@ type orderAnswer struct {
 func (c *console) order(action adminaction.Action) func(*request, *map[string]string) (any, error) {
 	return func(r *request, in *map[string]string) (any, error) {
 		r.visit.Event = audit.Event{Operation: audit.Operation(action)}
-		req, err := clientlimit.ParseRequest(action, func(name string) string { return (*in)[name] })
+		req, err := clientlimit.ParseRequest(action, func(key string) string { return (*in)[key] })
 		if err != nil {
 			c.Guard.Record(r.visit, audit.Failure)
 			return nil, fail(http.StatusBadRequest, err.Error())

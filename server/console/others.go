@@ -84,7 +84,8 @@ func adminURL(m memberinfo.Member) string {
 // atOwnHost returns the port of an address that a member has named, with the host of its server
 // line. It returns "" if this server cannot reach the port.
 func atOwnHost(m *memberinfo.Member, bound string) string {
-	_, port, err := net.SplitHostPort(memberinfo.Locate(bound, m.Host, memberinfo.IsLoopback(m.Host)))
+	located := memberinfo.Locate(bound, m.Host, memberinfo.IsLoopback(m.Host))
+	_, port, err := net.SplitHostPort(located)
 	if err != nil {
 		return ""
 	}

@@ -68,7 +68,9 @@ func (c *console) restoreZnodes(j *job, in *restoreQuery) (any, error) {
 }
 
 // allowsStep reports whether the ACLs allow a step of a dry run, after the steps before it.
-func (c *console) allowsStep(ids []proto.ID, s treecopy.Step, saved *treecopy.Saved) (allowed bool) {
+func (c *console) allowsStep(
+	ids []proto.ID, s treecopy.Step, saved *treecopy.Saved,
+) (allowed bool) {
 	name, perms := s.Path, int32(0)
 	switch s.What {
 	case "create":
@@ -88,7 +90,8 @@ func (c *console) allowsStep(ids []proto.ID, s treecopy.Step, saved *treecopy.Sa
 
 // restoreKeys is like restoreZnodes for keys.
 func (c *console) restoreKeys(j *job, in *restoreQuery) (_ any, err error) {
-	o := treecopy.Options{Destination: treecopy.Location{Etcd: true, Conn: c.Etcd}, DryRun: in.Preview}
+	keys := treecopy.Location{Etcd: true, Conn: c.Etcd}
+	o := treecopy.Options{Destination: keys, DryRun: in.Preview}
 	if in.Revisions != "" {
 		saved, err := c.loadRevisions(j, in)
 		if err != nil {

@@ -23,7 +23,8 @@ func (d *Daemon) newGuard() *httpaccess.Guard {
 			if d.member != nil && d.member.servesNoKeys(p) {
 				continue
 			}
-			ports = append(ports, httpaccess.EtcdPort(d.cfg, httpaccess.AddrOf(p.listener.Addr()), p.secure))
+			ports = append(ports,
+				httpaccess.EtcdPort(d.cfg, httpaccess.AddrOf(p.listener.Addr()), p.secure))
 		}
 	}
 	return d.server.NewGuard(ports)

@@ -104,7 +104,8 @@ func (s *site) importUnfenced() proto.Zxid {
 	s.hash = must.Get(etcddir.HashSnapshot(must.Get(os.Open(s.dir+"/member/snap/db"))(s), 2))(s).Hash
 	sum := sha256.Sum256(db)
 	require.NoError(s, os.WriteFile(file, append(db, sum[:]...), 0o600))
-	cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
+	cfg := must.Get(conf.LoadEtcdMember(
+		conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
 	return must.Get(datadir.ImportEtcd(cfg, file, filenames.MemberDir(s.dir), s.log))(s).Zxid
 }
 

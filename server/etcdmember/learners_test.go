@@ -35,7 +35,8 @@ func rolesOf(m *Member) (letters string) {
 }
 
 func (s *site) importSnapshot() {
-	cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
+	cfg := must.Get(conf.LoadEtcdMember(
+		conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
 	must.Get(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil, zap.NewNop()))(s)
 }
 

@@ -243,7 +243,8 @@ func TestImportOlderThanEtcdsData(t *testing.T) {
 			s := newSite(t)
 			old := etcddirtest.Dir{PeerURLs: s.urls[:1], Self: 1, Changes: []etcddirtest.Change{{Key: "a"}}}
 			old.Write(t, s.dir)
-			cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(t)
+			cfg := must.Get(
+				conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(t)
 			must.Get(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil,
 				zap.NewNop()))(t)
 			old.Logged = []raftpb.Entry{etcddirtest.Put("b")}

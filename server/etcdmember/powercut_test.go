@@ -69,7 +69,8 @@ func TestPowerCutInFirstStart(t *testing.T) {
 func TestPowerCutInRejoin(t *testing.T) {
 	s := newSite(t)
 	before := must.Get(s.open())(t)
-	require.NoError(t, os.RemoveAll(filenames.MemberDir(s.dir)+"/version-2/etcd")) // no step reads the keys
+	require.NoError(t, os.RemoveAll(
+		filenames.MemberDir(s.dir)+"/version-2/etcd")) // no step reads the keys
 	rejoin := func(func(string)) error {
 		r, err := OpenRejoining(s.dir, nil)
 		if err == nil {
@@ -151,7 +152,8 @@ func TestPowerCutInForceNewCluster(t *testing.T) {
 // requireWholeOrRefused checks that no server can start with keys that are ahead of its snapshot.
 func (s *site) requireWholeOrRefused() {
 	if im := s.findImport(); im != nil && im.IsComplete() {
-		cfg := must.Get(conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
+		cfg := must.Get(conf.LoadEtcdMember(
+			conf.EtcdMemberOptions{DataDir: filenames.MemberDir(s.dir)}))(s)
 		o := must.Get(datadir.OpenOffline(cfg, zap.NewNop()))(s)
 		defer o.Close()
 		require.Equal(s, o.Zxid(), o.Etcd.Zxid, "the zxid of the keys")

@@ -195,7 +195,8 @@ func (v *Verifier) poll() (r report, err error) {
 		v.failure = v.own.step()
 	}
 	if err := v.failure; err != nil {
-		return report{}, fmt.Errorf("%w. %s", err, reimportAdvice(filenames.MemberDir(v.DataDir), err))
+		return report{}, fmt.Errorf("%w. %s", err,
+			reimportAdvice(filenames.MemberDir(v.DataDir), err))
 	}
 	return v.own.last, nil
 }

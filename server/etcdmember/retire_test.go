@@ -46,7 +46,8 @@ func (s *site) migrateAlone(old etcddirtest.Dir) *Member {
 // withKeys calls use with the member's keys, and does not save its changes.
 func (s *site) withKeys(use func(*mvcc.Store)) {
 	options := mvcc.Options{Authority: must.Get(etcdauth.New(etcdauth.Options{}))(s).Authority}
-	keys := must.Get(replicastore.BadgerKeys(filenames.MemberDir(s.dir), options, zap.NewNop()).OpenCurrent())(s)
+	keys := must.Get(replicastore.BadgerKeys(filenames.MemberDir(s.dir), options,
+		zap.NewNop()).OpenCurrent())(s)
 	defer keys.Close()
 	use(keys.Store)
 }

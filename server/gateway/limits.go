@@ -67,7 +67,9 @@ func (s *Server) limitUnary(method string, handle grpc.UnaryHandler) grpc.UnaryH
 }
 
 // awaitRate waits for the turn of a request, or refuses it.
-func awaitRate(ctx context.Context, rates *clientlimit.Client, r any, patience time.Duration) error {
+func awaitRate(
+	ctx context.Context, rates *clientlimit.Client, r any, patience time.Duration,
+) error {
 	operations := 1
 	if txn, ok := r.(*pb.TxnRequest); ok {
 		operations = max(1, countOperations(txn))

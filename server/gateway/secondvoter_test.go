@@ -35,6 +35,7 @@ func TestSecondVoterThatDoesNotFollowStaysALearner(t *testing.T) {
 	config := must.Get(quorum.ParseConfig(lines))(t)
 	node := unfollowedNode{newNode(t, gatewaytest.Options{Config: config})}
 	c := startInside(t, node, gateway.Options{Membership: startedMembers{}}).client(t)
-	assert.ErrorIs(t, errorOf(c.MemberPromote(testContext(t), 2)), rpctypes.ErrMemberLearnerNotReady)
+	assert.ErrorIs(t, errorOf(c.MemberPromote(testContext(t), 2)),
+		rpctypes.ErrMemberLearnerNotReady)
 	assert.Same(t, config, node.Status().Config)
 }

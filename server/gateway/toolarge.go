@@ -57,7 +57,8 @@ func (s *Server) recordTooLarge(ctx context.Context, fullMethod string, request 
 	}
 	client, method := clientOf(ctx), path.Base(fullMethod)
 	what, keys := describeRequest(withoutCompares(request))
-	s.JournalOptions.Journal.RecordRepeated(journal.Memory, client, method+what, func() journal.Event {
+	events := s.JournalOptions.Journal
+	events.RecordRepeated(journal.Memory, client, method+what, func() journal.Event {
 		users, facts := s.usersOf(ctx), map[string]string{"operation": method}
 		need, limit := "it needs more than the %[2]d MiB that responses may use", ""
 		if e.isWhole {

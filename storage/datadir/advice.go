@@ -44,7 +44,8 @@ func WaitAdvice(cfg *conf.Config) string {
 // WithWayOut adds the command that leads out to an error with which a start has failed.
 func WithWayOut(cfg *conf.Config, err error) error {
 	switch {
-	case errors.As(err, new(*replicastore.DamageError)), errors.As(err, new(*replicastore.KeysError)):
+	case errors.As(err, new(*replicastore.DamageError)),
+		errors.As(err, new(*replicastore.KeysError)):
 		return fmt.Errorf("%w. The server refuses to start, because it may have lost writes. Put "+
 			"its files back, restore a backup, or accept the data loss: %s",
 			err, AcceptLossCommand(cfg))

@@ -174,7 +174,8 @@ func TestCorruptionDoesNotHideADivergence(t *testing.T) {
 	outside := replica.VotingRecord{OutsideIn: 5}
 	require.NoError(t, voting.Save(store, outside))
 	h := must.Get(datadir.HistoryWithKeys(m.config(), store, zap.NewNop()))(t)
-	assert.Equal(t, outside, must.Get(h.Recover(replica.Clock{}))(t).Disk.VotingRecord, "at startup")
+	assert.Equal(t, outside, must.Get(h.Recover(replica.Clock{}))(t).Disk.VotingRecord,
+		"at startup")
 	require.NoError(t, store.Close())
 
 	must.Get(Recover(t.Context(), m.config(), Options{AcceptLoss: true}))(t)

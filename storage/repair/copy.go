@@ -37,7 +37,8 @@ func copyHistory(ctx context.Context, from, to string) error {
 	for _, name := range names {
 		source, target := filepath.Join(from, name), filepath.Join(to, name)
 		switch {
-		case strings.HasPrefix(name, filenames.Replaced), strings.HasPrefix(name, filenames.Damaged),
+		case strings.HasPrefix(name, filenames.Replaced),
+			strings.HasPrefix(name, filenames.Damaged),
 			strings.HasPrefix(name, filenames.Diverged):
 		case strings.HasPrefix(name, filenames.Snapshot), slices.Contains(oldLogs, name):
 			err = errors.Join(vfs.CheckRead(source), os.Symlink(source, target))

@@ -95,7 +95,8 @@ func (j *job) read(s *oldState) (err error) {
 	}
 	s.Recovered, err = h.Recover(replica.Clock{})
 	switch {
-	case errors.As(err, new(*replicastore.DamageError)), errors.As(err, new(*replicastore.KeysError)),
+	case errors.As(err, new(*replicastore.DamageError)),
+		errors.As(err, new(*replicastore.KeysError)),
 		errors.As(err, new(*replicastore.EpochError)):
 		return damaged(err)
 	case err != nil:

@@ -175,7 +175,7 @@ func (h *History) Truncate(z, keys proto.Zxid) (*replica.Replica, error) {
 		return nil, err
 	}
 	state := replica.New(h.Replica)
-	state.SetStoredEtcdZxid(z) // the replica in use has the etcd transactions that wait to be confirmed
+	state.SetStoredEtcdZxid(z) // the replica in use has the unconfirmed etcd transactions
 	_, err := h.Store.Restore(state.Loader(), func(hdr *proto.TxnHeader, _, body []byte) error {
 		return state.Replay(hdr, body)
 	})

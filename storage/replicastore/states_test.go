@@ -353,7 +353,8 @@ func startFacts(s *server, arm func(bool)) (string, error) {
 	s.h, s.r = h, r
 	defer s.stop()
 	f, voters := s.factsOf(r), must.Get(h.Store.Voters())(s.T)
-	f.add(s.member && (s.files("voters") == nil || voters != r.Disk.VotingRecord.LastVoters), "unsaved")
+	f.add(s.member && (s.files("voters") == nil || voters != r.Disk.VotingRecord.LastVoters),
+		"unsaved")
 	f.add(voters == "standalone", "wasMember")
 	if r.Keys != nil { // otherwise the next start would not notice foreign keys
 		id := must.Get(h.Keys.readID(r.Keys.Dir))(s.T)

@@ -56,7 +56,8 @@ func findVersionDir(dir string) (string, error) {
 	if err != nil || len(logs)+len(snapshots) > 0 {
 		return dir, err
 	}
-	for _, pattern := range []string{filenames.Version, "*/" + filenames.Version, "*/*/" + filenames.Version} {
+	for _, parents := range []string{"", "*/", "*/*/"} {
+		pattern := parents + filenames.Version
 		found, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a wrong pattern
 		switch {
 		case len(found) == 1:

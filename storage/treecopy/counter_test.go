@@ -52,7 +52,8 @@ func TestCopyAdvancesCounters(t *testing.T) {
 	assert.Zero(t, p.Failed)
 	assert.Contains(t, warned, "needs 1234 steps")
 	for _, want := range []int64{1, 0} { // the first run repairs the copy above
-		if p, warned := copyTo(treecopy.Options{}, "/d"); p.CountersAdvanced != want || warned != "" {
+		if p, warned := copyTo(treecopy.Options{}, "/d"); p.CountersAdvanced != want ||
+			warned != "" {
 			t.Errorf("%+v, %s; want %d counters", p, warned, want)
 		}
 	}
@@ -109,7 +110,8 @@ func TestCopyKeepsNumbersOfDeletedChildren(t *testing.T) {
 	enqueue(t, c, "/s/q/")
 	consume(t, c, "/s/q", 200) // above the limit, unlike the name
 
-	p, _ := run(t, treecopy.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
+	p, _ := run(t, treecopy.Options{CounterSteps: 100}, addr+"/s", addr+"/d",
+		(*treecopy.Mirror).Copy)
 	assert.EqualValues(t, 1, p.CountersBehind, "counters are behind")
 	for _, want := range []string{"/d/ids/0000000050", "/d/lock/0000000001", "/d/q/0000000006"} {
 		assert.Equal(t, want, enqueue(t, c, want[:len(want)-10]), "the next child")
@@ -122,7 +124,8 @@ func TestDeletedChildrenShareTheLimitOfACopy(t *testing.T) {
 	consume(t, c, "/s/a", 60)
 	consume(t, c, "/s/b", 60)
 	for pass, want := range []int64{1, 0} {
-		p, _ := run(t, treecopy.Options{CounterSteps: 100}, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
+		p, _ := run(t, treecopy.Options{CounterSteps: 100}, addr+"/s", addr+"/d",
+			(*treecopy.Mirror).Copy)
 		assert.Equal(t, want, p.CountersBehind, "copy %d: counters are behind", pass+1)
 	}
 }

@@ -117,7 +117,8 @@ func TestFollowKeys(t *testing.T) {
 	assert.Zero(t, m.Progress().Differences)
 
 	addr, set := startSwitch(t, endpoints[0])
-	_, done = follow(t, open(t, treecopy.Options{}, "etcd://"+addr+"/s", "etcd://"+endpoints[0]+"/d"))
+	_, done = follow(t, open(t, treecopy.Options{}, "etcd://"+addr+"/s",
+		"etcd://"+endpoints[0]+"/d"))
 	set(zebutest.Start(t).EtcdEndpoints()[0])
 	assert.ErrorIs(t, <-done, treecopy.ErrWentBack)
 }

@@ -91,7 +91,7 @@ type Progress struct {
 	LagMillis  int64 `json:"lag_ms"`
 	Following  bool  `json:"following"` // the first pass has finished
 	SourceLost bool  `json:"source_lost,omitempty"`
-	Quotas     bool  `json:"quotas_omitted,omitempty"` // the source has quotas, which are not copied
+	Quotas     bool  `json:"quotas_omitted,omitempty"` // the source's quotas are not copied
 }
 
 // Open connects to both ends. It returns an *OptionError, or an *EndError that says which end has

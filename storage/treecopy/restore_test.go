@@ -93,7 +93,8 @@ func TestRestoreZnodes(t *testing.T) {
 	step(treecopy.Options{Delete: true}, "", all)
 	step(treecopy.Options{DryRun: true}, "", all) // the ACL of c too
 
-	_, err = treecopy.OpenRestore(t.Context(), treecopy.Options{Source: treecopy.Location{Root: "/x"}}, s)
+	_, err = treecopy.OpenRestore(t.Context(),
+		treecopy.Options{Source: treecopy.Location{Root: "/x"}}, s)
 	assert.ErrorIs(t, err, treecopy.ErrNoSource, "a path that was not saved")
 }
 
@@ -106,7 +107,8 @@ func TestRestoreKeepsTypesOfNodes(t *testing.T) {
 		"/a/container": proto.ContainerOwner,
 		"/a/ttl":       proto.TTLOwnerPrefix | 1,
 	}
-	s := treecopy.Saved{Tree: savedTree(t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")}
+	s := treecopy.Saved{Tree: savedTree(
+		t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")}
 	assert.Equal(t, "", restore(t, treecopy.Options{}, s, "/a", server.ConnectString()+"/b"),
 		"reported")
 	require.NoError(t, c.Delete(t.Context(), "/b/container/x", client.AnyVersion))

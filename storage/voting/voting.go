@@ -88,7 +88,9 @@ func ownID(store *storage.Store) (id proto.ServerID, ok bool) {
 	return id, err == nil
 }
 
-func loadVoters(store *storage.Store, id proto.ServerID, last proto.Zxid) (replica.VotingRecord, error) {
+func loadVoters(
+	store *storage.Store, id proto.ServerID, last proto.Zxid,
+) (replica.VotingRecord, error) {
 	line, err := store.Voters()
 	if err != nil {
 		return replica.VotingRecord{}, err

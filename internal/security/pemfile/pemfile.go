@@ -47,7 +47,8 @@ func Decode(data []byte) ([]Block, error) {
 	// What follows UTF-16 in another encoding is decoded without an error, but to other characters.
 	begin, withoutZeros := []byte("-BEGIN"), bytes.ReplaceAll(data, []byte{0}, nil)
 	if bytes.Count(withoutZeros, begin) > bytes.Count(decoded, begin) {
-		return nil, errors.New("the file joins UTF-16 and another encoding: save each part as UTF-8")
+		return nil, errors.New(
+			"the file joins UTF-16 and another encoding: save each part as UTF-8")
 	}
 	// Joined files have further byte order marks, and pasted text has invisible characters.
 	decoded = slices.DeleteFunc(decoded, func(c byte) bool { return c >= utf8.RuneSelf })

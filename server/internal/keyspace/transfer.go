@@ -145,7 +145,8 @@ func (s *Service) Discard(p *replicastore.OpenKeys) {
 func (s *Service) forgetReceived(p *replicastore.OpenKeys) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.received = slices.DeleteFunc(s.received, func(o *replicastore.OpenKeys) bool { return o == p })
+	s.received = slices.DeleteFunc(s.received,
+		func(o *replicastore.OpenKeys) bool { return o == p })
 }
 
 // closeReceived closes the received key spaces at a stop. It keeps their directories, because one

@@ -118,7 +118,9 @@ func (in *Inspector) isMember(v *httpaccess.Visit) bool {
 }
 
 // inspectClientPorts describes the ports that are open now. A reconfiguration can move them.
-func (in *Inspector) inspectClientPorts(ctx context.Context, v *httpaccess.Visit, f *httpaccess.Facts) {
+func (in *Inspector) inspectClientPorts(
+	ctx context.Context, v *httpaccess.Visit, f *httpaccess.Facts,
+) {
 	add := func(addr net.Addr, secure bool) {
 		if addr != nil {
 			port := httpaccess.ClientPort(in.Config, httpaccess.AddrOf(addr), secure)
@@ -144,9 +146,9 @@ func (in *Inspector) isOnlyEtcd(own []httpaccess.Port, hasNoZnodes func() bool) 
 		return false
 	}
 	members := in.Members.Roster().Members
-	hasClientPort := func(m memberinfo.Member) bool { return m.Client != "" || m.SecureClient != "" }
+	hasPort := func(m memberinfo.Member) bool { return m.Client != "" || m.SecureClient != "" }
 	isUnknown := func(m memberinfo.Member) bool { return !m.Announced }
-	return !slices.ContainsFunc(members, hasClientPort) &&
+	return !slices.ContainsFunc(members, hasPort) &&
 		(!slices.ContainsFunc(members, isUnknown) || hasNoZnodes())
 }
 
@@ -164,7 +166,9 @@ func (in *Inspector) hasNoZnodes() bool {
 var super = proto.ID{Scheme: "super"}
 
 // inspectIdentity compares the visitor's credentials with the ACLs.
-func (in *Inspector) inspectIdentity(need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts) {
+func (in *Inspector) inspectIdentity(
+	need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts,
+) {
 	if f.AtSocket {
 		f.AuthLevel, v.IDs = httpaccess.Super, []proto.ID{super}
 		return
@@ -199,7 +203,8 @@ func (in *Inspector) inspectIdentity(need httpaccess.Need, v *httpaccess.Visit, 
 	}
 	defer in.State.RUnlock()
 	f.AuthLevel = authLevel(r.Tree(), v.Scheme, ids)
-	isNamed := f.AuthLevel == httpaccess.Super || (f.AuthLevel > httpaccess.Anonymous && !f.SuperOnly)
+	isNamed := f.AuthLevel == httpaccess.Super ||
+		(f.AuthLevel > httpaccess.Anonymous && !f.SuperOnly)
 	if v.Scheme == "x509" && !isNamed {
 		ids = nil // the subject counts only if a client port accepts it
 	}
@@ -257,7 +262,9 @@ func authLevel(tree *znode.Tree, scheme string, ids []proto.ID) httpaccess.AuthL
 }
 
 // inspectEtcd checks the visitor's certificate and user for the etcd API.
-func (in *Inspector) inspectEtcd(need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts) (err error) {
+func (in *Inspector) inspectEtcd(
+	need httpaccess.Need, v *httpaccess.Visit, f *httpaccess.Facts,
+) (err error) {
 	f.EtcdCertificate = v.TLS != nil && in.etcdAccepts(v)
 	name := v.EtcdUser
 	byCertificate := name == "" && f.EtcdCertificate && in.Config.Etcd.ClientCertAuth

@@ -131,10 +131,11 @@ func TestWrongImportsAreFound(t *testing.T) {
 // importProblem returns why the package in dir must not import another, or "".
 func importProblem(dir, imported string) string {
 	isServer := dir == "server" || isIn(dir, "server/internal")
+	isImported := func(parent string) bool { return isIn(imported, parent) }
 	switch {
 	case layerOf(imported) > layerOf(dir):
 		return "that is a higher layer"
-	case isServer && slices.ContainsFunc(frontEnds, func(f string) bool { return isIn(imported, f) }):
+	case isServer && slices.ContainsFunc(frontEnds, isImported):
 		return "a server must not know its front ends"
 	case isIn(dir, "recipes") && !isIn(imported, "recipes"):
 		return "recipes is for other programs, and imports nothing from this module"
@@ -147,7 +148,7 @@ func isIn(dir, parent string) bool { return strings.HasPrefix(dir+"/", parent+"/
 // layerOf returns the index in layers of the top-level directory that contains dir, or -1.
 func layerOf(dir string) int {
 	top, _, _ := strings.Cut(dir, "/")
-	return slices.IndexFunc(layers, func(layer []string) bool { return slices.Contains(layer, top) })
+	return slices.IndexFunc(layers, func(l []string) bool { return slices.Contains(l, top) })
 }
 
 func importsOf(t *testing.T, path string) []string {

@@ -59,7 +59,8 @@ func init() {
 		instead("replica/ask.go", `l.Precommitted()`, `0`))
 	addBug("server/gateway", "TestLeaseKeysAreReadAfterAReadIndex", "LeaseKeysWithoutReadIndex",
 		"LeaseTimeToLive misses a key that another server has acknowledged",
-		skip("server/gateway/lease.go", `«if err := s.readIndex(ctx); err != nil { return nil, err }»
+		skip("server/gateway/lease.go",
+			`«if err := s.readIndex(ctx); err != nil { return nil, err }»
 			id := mvcc.LeaseID(r.ID) var left`))
 	addBug("replica", resumed, "LeaderResumesBehindFollower",
 		"a session that moves to the leader sees an older state",

@@ -38,7 +38,8 @@ func init() {
 	task("server", "TestMarkIsSyncedAtIntervals", "MarkSyncedOnce",
 		oneTick("server/logwriter.go", "t"))
 	task("server", alone, "PurgesOnce", oneTick("server/snapshot.go", "t"))
-	task("server", alone, "TrafficTicksOnce", oneTick("internal/monitor/traffic/recorder.go", "ticker"))
+	task("server", alone, "TrafficTicksOnce",
+		oneTick("internal/monitor/traffic/recorder.go", "ticker"))
 	task("server", alone, "ProgressNotifiedOnce", oneTick(keyspace+"/catchup.go", "tick"))
 	task("server", alone, "CatchesUpOnce",
 		after(keyspace+"/catchup.go", `s.committer.fail(err) return }`, `s.catchUp = nil`))
@@ -186,7 +187,8 @@ func init() {
 		instead(keyspace+"/queue.go", `left <= q.limit`, `left < q.limit`))
 	limit(keyspace, "TestWatchCatchesUpWithAnyBacklog", "StreamBytesLeak",
 		instead(keyspace+"/watch.go", `w.given[:0], «0»`, `w.bytes`))
-	limit("server/gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait", "WaitingWritesStillRead",
+	limit("server/gateway", "TestConnectionIsNotReadWhileManyOfItsWritesWait",
+		"WaitingWritesStillRead",
 		skip("server/gateway/internal/budget/conn.go", `c.Admission.AwaitFewWaiting()`))
 	limit("server/gateway", "TestOnlyCostlyReadsWaitForAProcessor", "CostlyReadsNeverWait",
 		always("server/gateway/admission.go", `«isCheap» ||`))

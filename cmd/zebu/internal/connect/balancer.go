@@ -45,7 +45,8 @@ func (s *search) removeBalancers(ctx context.Context) (balancers []*contact) {
 		}
 		balancers = append(balancers, c)
 		// Only the others know the host of a server whose own line has 0.0.0.0.
-		if line := others[i].roster.Member(c.ID); line != nil && memberinfo.IsWildcard(c.line.Host) {
+		line := others[i].roster.Member(c.ID)
+		if line != nil && memberinfo.IsWildcard(c.line.Host) {
 			c.self().Host = line.Host
 		}
 	}

@@ -288,9 +288,8 @@ func (s *search) isSame(ctx context.Context, named, c *contact) bool {
 
 // sharesHost reports whether another member runs on the same machine.
 func (s *search) sharesHost(m *memberinfo.Member) bool {
-	return s.members != nil && slices.ContainsFunc(s.members.Members, func(o memberinfo.Member) bool {
-		return o.ID != m.ID && o.Host == m.Host
-	})
+	sharesHost := func(o memberinfo.Member) bool { return o.ID != m.ID && o.Host == m.Host }
+	return s.members != nil && slices.ContainsFunc(s.members.Members, sharesHost)
 }
 
 // learnAnnouncements returns the members about whose ports another member knows more.

@@ -117,5 +117,6 @@ func TestSummaryCountsCounters(t *testing.T) {
 func TestAdviceKeepsACLsAndQuotas(t *testing.T) {
 	assert.Contains(t, copyHint(proto.ErrInvalidACL), "enable its authProvider")
 	assert.NotContains(t, copyHint(proto.ErrInvalidACL), "--acl=open")
-	assert.Contains(t, summaryText(Summary{Progress: treecopy.Progress{Quotas: true}}), "has quotas")
+	assert.Contains(t, summaryText(Summary{Progress: treecopy.Progress{Quotas: true}}),
+		"has quotas")
 }

@@ -25,7 +25,8 @@ import (
 // recorded returns an answer of Apache ZooKeeper.
 func recorded(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../../internal/monitor/status/testdata/apache-3.9.5/" + name + ".txt")
+	text, err := os.ReadFile(
+		"../../../../internal/monitor/status/testdata/apache-3.9.5/" + name + ".txt")
 	require.NoError(t, err)
 	return string(text)
 }

@@ -266,7 +266,8 @@ func (p *plan) checkDataForZooKeeper() error {
 		return err
 	}
 	// The check fails while zebu runs, and is repeated when it has stopped.
-	if damage, _ := datadir.Check(c); damage != "" || exists(filepath.Join(dir, filenames.Incomplete)) {
+	damage, _ := datadir.Check(c)
+	if damage != "" || exists(filepath.Join(dir, filenames.Incomplete)) {
 		return fmt.Errorf("the history in %s is incomplete, and ZooKeeper would vote with it: "+
 			"let zebu resync from the leader first, or see docs/recovery.md", dir)
 	}

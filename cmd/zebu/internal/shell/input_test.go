@@ -37,7 +37,8 @@ func TestLargeExportIsRead(t *testing.T) {
 	for _, start := range []string{"{\n  \"root\": ", "\ufeff# a comment\n---\nnodes:"} {
 		r := io.MultiReader(strings.NewReader(start), io.LimitReader(endless('a'), textfile.MaxSize))
 		text, err := readExportText(r, "f")
-		if want := len(strings.TrimPrefix(start, "\ufeff")) + textfile.MaxSize; err != nil || len(text) != want {
+		if want := len(strings.TrimPrefix(start, "\ufeff")) + textfile.MaxSize; err != nil ||
+			len(text) != want {
 			t.Errorf("%q: got %d bytes and %v, want %d bytes", start, len(text), err, want)
 		}
 	}

@@ -62,8 +62,8 @@ type Server struct {
 	LastZxid proto.Zxid                 `json:"-"` // Zxid as a number
 	warning  string                     // problem that the server reports about itself, or ""
 	remains  *memberinfo.RecoveryReport // nil if it has sent no report
-	foreign  bool                       // the user has asked only about another server, the local one
-	mayBeUp  bool                       // it does not answer, but that does not show that it is down
+	foreign  bool                       // the user has asked only about the local server
+	mayBeUp  bool                       // it does not answer, but may not be down
 
 	// The answers to the four-letter words srvr, mntr and conf, or nil.
 	Summary *fourletter.Summary `json:"-"`
