@@ -17,8 +17,8 @@ import (
 
 // withLock are the functions whose callers must hold the state lock for writing.
 var withLock = []string{
-	"AnswerReadyRequests", "Apply", "ApplyTail", "Connect", "Deliver", "Disconnect", "Finish",
-	"DiskWriteDone", "Lead", "RemoveClosedWatches", "Tick",
+	"AnswerReadyRequests", "Apply", "ApplyTail", "Connect", "Deliver", "Disconnect",
+	"DiskWriteDone", "DropHeldEvents", "Finish", "Lead", "RemoveClosedWatches", "Tick",
 }
 
 // The compiler checks that only the owner of an exclusive can change the state or make output. This

@@ -169,8 +169,8 @@ func removalIsInterrupted(t testing.TB) {
 	leader := s.currentLeader()
 	h, removed := s.others(leader)[3], s.others(leader)[0]
 	s.onceBefore(h, proto.PacketProposal, func() { s.after(0, func() { leader.Crash(false) }) })
-	op := h.administer(&replica.Call{Reconfig: &replica.Reconfiguration{Leaving: fmt.Sprint(
-		removed.id)}})
+	removal := &replica.Reconfiguration{Leaving: fmt.Sprint(removed.id)}
+	op := h.administer(&replica.Call{Reconfig: removal})
 	s.await("an answer", func() bool { return op.isAnswered })
 	s.finishEtcd()
 }

@@ -69,8 +69,8 @@ func TestPowerCutInFirstStart(t *testing.T) {
 func TestPowerCutInRejoin(t *testing.T) {
 	s := newSite(t)
 	before := must.Get(s.open())(t)
-	require.NoError(t, os.RemoveAll(
-		filenames.MemberDir(s.dir)+"/version-2/etcd")) // no step reads the keys
+	// No step reads the keys.
+	require.NoError(t, os.RemoveAll(filenames.MemberDir(s.dir)+"/version-2/etcd"))
 	rejoin := func(func(string)) error {
 		r, err := OpenRejoining(s.dir, nil)
 		if err == nil {

@@ -23,8 +23,8 @@ func TestPowerCutInPurge(t *testing.T) {
 		d.Create(1, path, false)
 		d.Snapshot()
 	}
-	dir, opt, out := filenames.Dir(d.Path), storage.DefaultOptions(
-		d.Path), ui.Results{W: io.Discard}
+	dir, opt := filenames.Dir(d.Path), storage.DefaultOptions(d.Path)
+	out := ui.Results{W: io.Discard}
 	opt.LogDir = opt.DataDir
 	require.NoError(t, os.Mkdir(dir+"/"+filenames.BeforeRecovery+"7", 0o700))
 	timetraveltest.Write(t, dir+"/"+filenames.BeforeRecovery+"7/log.1", "")

@@ -107,8 +107,8 @@ func TestRestoreKeepsTypesOfNodes(t *testing.T) {
 		"/a/container": proto.ContainerOwner,
 		"/a/ttl":       proto.TTLOwnerPrefix | 1,
 	}
-	s := treecopy.Saved{Tree: savedTree(
-		t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")}
+	nodes := savedTree(t, owners, "/a", "/a/container", "/a/container/x", "/a/ttl")
+	s := treecopy.Saved{Tree: nodes}
 	assert.Equal(t, "", restore(t, treecopy.Options{}, s, "/a", server.ConnectString()+"/b"),
 		"reported")
 	require.NoError(t, c.Delete(t.Context(), "/b/container/x", client.AnyVersion))

@@ -69,8 +69,8 @@ func TestPortsOfSilentMemberAreAskedTogether(t *testing.T) {
 	defer admin.Close()
 	var r memberinfo.Roster
 	first := adminServer(t, 1, &r, new(atomic.Int64))
-	r.Members = []memberinfo.Member{member(1, 1, first), member(
-		2, 2, admin.Listener.Addr().String())}
+	second := admin.Listener.Addr().String()
+	r.Members = []memberinfo.Member{member(1, 1, first), member(2, 2, second)}
 	r.Members[1].Client = client.Addr().String()
 	target := newTarget(t, Options{Servers: []string{"http://" + first}})
 	target.Timeout = 20 * time.Second
