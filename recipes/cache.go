@@ -181,12 +181,12 @@ type partValue struct {
 
 func (c *cache) run(ctx context.Context) {
 	for isReady := false; c.client.await(ctx, c.wake) == nil; {
-		isComplete, err := c.refresh(ctx)
-		if err != nil {
-			return
-		}
-		if c.onComplete != nil && !isComplete {
-			continue // refresh has requested another listing
+		// The first pass may begin between the events of one transaction.
+		for pass, isComplete := 0, false; pass < 2 || (!isComplete && c.onComplete != nil); pass++ {
+			var err error
+			if isComplete, err = c.refresh(ctx); err != nil {
+				return
+			}
 		}
 		if c.onComplete != nil && (!isReady || len(c.changes) > 0) {
 			c.onComplete(c.takeChanges())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -159,6 +160,33 @@ func TestDeletionReportedBeforeItsSuccessor(t *testing.T) {
 	replace(t, reader, dir+"/a", dir+"/b")
 	k.handleEvent(zk.Event{Type: zk.EventNodeDeleted, Path: dir + "/a"})
 	assert.Equal(t, []string{"-a", "+b"}, describe(receive(t, lists, "the second list")))
+}
+
+// TestListHasAWholeTransaction lets a cache start to read between the events of one transaction.
+func TestListHasAWholeTransaction(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, lists := testContext(t), uniquePath(t), client(t), make(chan []Change, 3)
+	for _, name := range []string{"/a", "/b"} {
+		require.NoError(t, c.ensure(ctx, dir+name))
+	}
+	var k atomic.Pointer[cache]
+	reader := spiedClient(t, func(request []byte) {
+		if k := k.Load(); k != nil && bytes.Contains(request, []byte(dir+"/a")) {
+			k.handleEvent(zk.Event{Type: zk.EventNodeDataChanged, Path: dir + "/b"})
+		}
+	})
+	o := cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }}
+	started := newCache(reader, dir, o)
+	defer started.Close()
+	receive(t, lists, "the first list")
+	reader.mu.Lock()
+	clear(reader.hooks)
+	reader.mu.Unlock()
+	must.Get(c.multi(ctx, &zk.SetDataRequest{Path: dir + "/a", Version: -1},
+		&zk.SetDataRequest{Path: dir + "/b", Version: -1}))(t)
+	k.Store(started)
+	started.handleEvent(zk.Event{Type: zk.EventNodeDataChanged, Path: dir + "/a"})
+	assert.Equal(t, []string{"~a", "~b"}, describe(receive(t, lists, "the second list")))
 }
 
 func TestDeletionBelowAParentThatCannotBeListed(t *testing.T) {
