@@ -31,6 +31,21 @@ func setMaxUnsent(c net.Conn, size int) {
 	}
 }
 
+// IsDrained reports whether the peer is known to have acknowledged everything written to c.
+func IsDrained(c net.Conn) (isDrained bool) {
+	t, ok := c.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	if raw, err := t.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // nothing is known about a closed socket
+			queued, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ)
+			isDrained = err == nil && queued == 0
+		})
+	}
+	return isDrained
+}
+
 // DiscardUnsent reports whether the kernel has data for c that it has not sent yet, or must send
 // again. If so, Close discards that data and resets the connection. Data in flight does not count.
 func DiscardUnsent(c net.Conn) bool {

@@ -30,9 +30,11 @@ type stalledEvents struct {
 }
 
 // hasReadNothingFor reports whether the client has accepted no output for so long. On a slow link,
-// a write blocks for longer although the kernel keeps sending. The caller holds o.mu.
+// a write blocks for longer although the kernel keeps sending. If the kernel has nothing left to
+// send, the server itself has paused. The caller holds o.mu.
 func (o *outbox) hasReadNothingFor(d time.Duration) bool {
-	return !o.blockedAt.IsZero() && time.Since(o.blockedAt) >= d && !sock.HasSentWithin(o.raw, d)
+	return !o.blockedAt.IsZero() && time.Since(o.blockedAt) >= d &&
+		!sock.IsDrained(o.raw) && !sock.HasSentWithin(o.raw, d)
 }
 
 // measureStall halves longStall until hasLasted is true for it. It returns 0 if the result would be
