@@ -81,7 +81,7 @@ func (s *Set) allowedStall() (d time.Duration, isLimited bool) {
 	case total > 6*budget: // three quarters of the memory limit
 		return longStall / 8, true // more than a long round trip
 	case total > 3*budget:
-		return longStall / 4, true
+		return longStall / 2, true // more than a step takes at 100 kB/s
 	default:
 		return longStall, total > budget
 	}

@@ -212,8 +212,9 @@ func TestFrozenWatchersGetLessTimeFarAboveTheBudget(t *testing.T) {
 		}
 		assert.Equal(t, 1, closedAfter(300), "the longest stall comes first")
 		assert.Equal(t, 2, closedAfter(400), "down to six budgets")
-		assert.Equal(t, 3, closedAfter(200), "down to three budgets")
-		assert.Equal(t, 3, closedAfter(2000), "before the long stall")
+		assert.Equal(t, 2, closedAfter(600), "a reader of 100 kB/s can pause for so long")
+		assert.Equal(t, 3, closedAfter(400), "down to three budgets")
+		assert.Equal(t, 3, closedAfter(1200), "before the long stall")
 	})
 }
 
