@@ -302,6 +302,7 @@ func (c *cache) applyChildren(p string, o outcome[partValue], unread map[string]
 		return nil
 	}
 	if errors.Is(o.err, zk.ErrNoNode) {
+		c.updateChildren(p, nil)
 		c.markDirty(p, data|nodeChildren)
 		return nil
 	}

@@ -45,6 +45,8 @@ func TestListsAreComplete(t *testing.T) {
 	assert.Contains(t, members, numbered("b")(0))
 }
 
+const opGetChildren2 = 12
+
 // spyingConn calls onWrite before it sends a request.
 type spyingConn struct {
 	net.Conn
@@ -98,6 +100,31 @@ func TestInstanceReplacedBeforeItsRead(t *testing.T) {
 	assert.Equal(t, 1, receive(t, groups, "the members"))
 }
 
+// The directory is deleted while the cache lacks a member, and before it has listed them again.
+func TestIncompleteListOfADeletedDirectory(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, lists := testContext(t), uniquePath(t), client(t), make(chan []Change, 3)
+	for _, name := range []string{"/a", "/b"} {
+		require.NoError(t, c.ensure(ctx, dir+name))
+	}
+	listings := 0
+	reader := spiedClient(t, func(request []byte) {
+		if bytes.Contains(request, []byte(dir+"/b")) {
+			replace(t, c, dir+"/b", dir+"/c")
+		} else if int32At(request, 8) == opGetChildren2 {
+			listings++
+			if listings == 2 {
+				for _, name := range []string{"/a", "/c", ""} {
+					assert.NoError(t, c.remove(ctx, dir+name))
+				}
+			}
+		}
+	})
+	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }})
+	defer k.Close()
+	assert.Empty(t, describe(receive(t, lists, "the first list")), "a was never alone")
+}
+
 func TestCacheIsReadyWithoutACompleteList(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), uniquePath(t)
@@ -120,7 +147,6 @@ func describe(changes []Change) (all []string) {
 // of it, and creates it again before each listing. The cache never sees it again.
 func TestKnownNodesDelayNoList(t *testing.T) {
 	t.Parallel()
-	const opGetChildren2 = 12
 	ctx, dir, c := testContext(t), uniquePath(t), client(t)
 	require.NoError(t, c.ensure(ctx, dir+"/flapping"))
 	lists, reads := make(chan []string, 1000), 0
