@@ -279,6 +279,9 @@ func (c *cache) applyData(ctx context.Context, p string, o outcome[partValue]) e
 	if o.err == nil {
 		c.put(Node{p, o.value.node.data, *o.value.node.stat})
 	}
+	if errors.Is(o.err, zk.ErrNoAuth) {
+		c.remove(p) // its copy may be outdated, and it has no watch
+	}
 	if !errors.Is(o.err, zk.ErrNoNode) {
 		return o.err
 	}

@@ -249,3 +249,15 @@ func TestPendingChangesAreCoalesced(t *testing.T) {
 		assert.Empty(t, c.changes)
 	}
 }
+
+func TestCacheDropsANodeThatItMayNoLongerRead(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, changes := testContext(t), uniquePath(t), client(t), make(chan Change, 3)
+	require.NoError(t, c.ensure(ctx, dir+"/a"))
+	k := NewChildrenCache(client(t), dir, func(change Change) { changes <- change })
+	defer k.Close()
+	require.Equal(t, Added, receive(t, changes, "the node").Type)
+	must.Get(c.multi(ctx, &zk.DeleteRequest{Path: dir + "/a", Version: -1},
+		&zk.CreateRequest{Path: dir + "/a", Acl: zk.WorldACL(zk.PermAdmin)}))(t)
+	assert.Equal(t, Removed, receive(t, changes, "the removal").Type)
+}
