@@ -19,6 +19,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"zebu/internal/sys/vfs"
@@ -106,9 +107,12 @@ func choose(path string) (v version, damaged bool, err error) {
 	return file, false, err
 }
 
+// utf16Text matches two ASCII characters in UTF-16.
+var utf16Text = regexp.MustCompile(`([ -~]\x00){2}`)
+
 func isText(b []byte) bool {
-	// Many single zeros are an edit in UTF-16. The reader may refuse it, but it must not be undone.
-	if bytes.Count(b, []byte{0}) > len(b)/3 && !bytes.Contains(b, []byte{0, 0}) {
+	// The reader may refuse an edit in UTF-16, but it must not be undone.
+	if utf16Text.Match(b) && !bytes.Contains(b, []byte{0, 0}) {
 		return true
 	}
 	text, err := textfile.Decode(b)

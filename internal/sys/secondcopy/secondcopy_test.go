@@ -31,6 +31,7 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 		"an immediate edit":  {"port=1\n", 0, false},
 		"an edit in UTF-16":  {"\xff\xfea\x00=\x00", time.Hour, false},
 		"one without a mark": {"a\x00=\x00", time.Hour, false},
+		"UTF-16 at the end":  {original + "a\x00=\x00", time.Hour, false},
 		"one zero":           {"port=\x00888\n", time.Hour, true},
 		"a copied directory": {original, time.Hour, false},
 		"zeros":              {"port=\x00\x00\x00\x00\x00", time.Hour, true},
