@@ -16,8 +16,14 @@ var (
 		"without a byte order mark, or corrupt; save it as UTF-8")
 )
 
-// Decode returns what [NewReader] reads from data.
-func Decode(data []byte) ([]byte, error) { return io.ReadAll(NewReader(bytes.NewReader(data))) }
+// Decode returns what [NewReader] reads from data. It also refuses UTF-16 from Windows that ends
+// with a line in another encoding, which would be decoded to other characters.
+func Decode(data []byte) ([]byte, error) {
+	if bytes.HasPrefix(data, []byte("\xff\xfe")) && bytes.HasSuffix(data, []byte("\n")) {
+		return nil, errInvalidUTF16
+	}
+	return io.ReadAll(NewReader(bytes.NewReader(data)))
+}
 
 // NewReader removes a byte order mark, and converts the text to UTF-8 if it is marked as UTF-16.
 // It does not change any other text, even if it is not UTF-8. It fails at a zero byte in the

@@ -43,6 +43,14 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+// Two bytes of the appended line would be read as one character, so that its setting is lost.
+func TestLineAppendedToUTF16(t *testing.T) {
+	for _, line := range []string{"b=1\n", "b=1\r\n", "b=12\n", "b=12\r\n"} {
+		_, err := Decode([]byte("\xff\xfea\x00\n\x00" + line))
+		assert.ErrorContains(t, err, "UTF-16", line)
+	}
+}
+
 // TestReaderDoesNotWait checks that a line can be read before the next one is written.
 func TestReaderDoesNotWait(t *testing.T) {
 	in, out := io.Pipe()
