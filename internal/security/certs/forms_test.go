@@ -92,6 +92,7 @@ func TestPasswordInAnotherEncoding(t *testing.T) {
 		{Password: "hidden"}:  "the password is wrong, or the file is corrupt$",
 		{PasswordPath: write(t, "latin", []byte("hidd\xe4n"))}: "in UTF-8 in a password file",
 		{PasswordPath: write(t, "wide", []byte("h\x00i\x00"))}: "wide: .*UTF-16",
+		{PasswordPath: file + "Ã¤"}:                            `p12Ã¤: .* as \\u escapes`,
 	} {
 		store.Location = file
 		o := Options{KeyStore: store}

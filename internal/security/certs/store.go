@@ -3,7 +3,6 @@ package certs
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,10 +12,6 @@ import (
 	"zebu/internal/text/terminal"
 	"zebu/internal/text/textfile"
 )
-
-// maxStore is the size of the largest file that is read as a store. The authorities of an operating
-// system take about 200 KiB.
-const maxStore = 16 << 20
 
 // files returns the files of a store. second is the file that contains the private key if it is
 // another one.
@@ -39,7 +34,7 @@ func (s *Store) passwords() ([]string, error) {
 	if s.PasswordPath == "" {
 		return []string{s.Password}, nil
 	}
-	text, err := readFile(s.PasswordPath)
+	text, err := textfile.ReadBytes(s.PasswordPath)
 	if err != nil {
 		return nil, err
 	}
@@ -78,26 +73,9 @@ func convertCommand(file, from string) string {
 	return command
 }
 
-// readFile reads a file that must not be larger than maxStore.
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxStore+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxStore {
-		return nil, fmt.Errorf("%s is larger than %d MiB", name, maxStore>>20)
-	}
-	return text, nil
-}
-
 // read reads and decodes one file.
 func read(name string, passwords []string) (*contents, error) {
-	text, err := readFile(name)
+	text, err := textfile.ReadBytes(name)
 	if err != nil {
 		return nil, err
 	}

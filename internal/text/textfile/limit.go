@@ -25,6 +25,10 @@ func (e *TooLargeError) Error() string {
 // ReadBytes is [os.ReadFile] for a file of at most [MaxSize] bytes.
 func ReadBytes(name string) ([]byte, error) {
 	f, err := os.Open(name)
+	if os.IsNotExist(err) && AsWritten(name) != name {
+		err = fmt.Errorf(`%w; write characters that are not ASCII as \u escapes in properties `+
+			"files, which are ISO-8859-1 as in ZooKeeper", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // ReadFile returns the content of a file as [Decode] does. It must have at most [MaxSize] bytes.
-// Errors are of type *[fs.PathError].
+// Errors wrap an *[fs.PathError].
 func ReadFile(name string) ([]byte, error) {
 	data, err := ReadBytes(name)
 	if err != nil {

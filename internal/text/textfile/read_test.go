@@ -3,6 +3,7 @@ package textfile
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +17,14 @@ func TestReadFile(t *testing.T) {
 	got := Lines(text)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a", "b", "c", "d"}, got)
+}
+
+func TestMissingFileExplainsItsEncoding(t *testing.T) {
+	for name, isMisread := range map[string]bool{"a": false, "ä": false, "Ã¤": true} {
+		_, err := ReadBytes(filepath.Join(t.TempDir(), name))
+		require.ErrorIs(t, err, os.ErrNotExist)
+		assert.Equal(t, isMisread, strings.Contains(err.Error(), `\u escapes`), err)
+	}
 }
 
 func TestPasswords(t *testing.T) {
