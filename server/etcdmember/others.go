@@ -115,6 +115,9 @@ func AskOthers(ctx context.Context, dataDir string) (map[proto.ServerID]peerport
 	if err := m.lacksCertificates(failures); err != nil && len(answers) == 0 {
 		return nil, err
 	}
+	if _, ok := answers[proto.NoServer]; ok {
+		return nil, errors.New("a running member does not report its id: stop or upgrade it")
+	}
 	return answers, ctx.Err()
 }
 

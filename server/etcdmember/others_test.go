@@ -1,6 +1,7 @@
 package etcdmember
 
 import (
+	"fmt"
 	"net"
 	"net/url"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"zebu/conf/etcdflags"
 	"zebu/internal/security/etcdtls"
+	"zebu/proto"
 	"zebu/storage/filenames"
 	"zebu/test/harness/must"
 	"zebu/transport/peerport"
@@ -36,6 +38,18 @@ func TestAskOthersIgnoresOtherClusters(t *testing.T) {
 	answers := must.Get(AskOthers(t.Context(), s.dir))(t)
 	require.Len(t, answers, 1)
 	assert.True(t, answers[2].HasLeader)
+}
+
+func TestMemberWithoutIDIsNotNamed(t *testing.T) {
+	s := newSite(t)
+	m := must.Get(s.open(s.all()))(t)
+	s.serve(1, m.ClusterID(), nil, peerport.State{Members: s.config(1, 2, 3), Self: proto.NoServer})
+
+	_, err := AskOthers(t.Context(), s.dir)
+	assert.ErrorContains(t, err, "does not report its id")
+	err = must.Get(OpenRejoining(s.dir, nil))(t).Find(t.Context(), nil)
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), fmt.Sprint(proto.NoServer))
 }
 
 func TestAskOthersUsesTheCertificatesOfTheLastStart(t *testing.T) {

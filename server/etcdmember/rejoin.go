@@ -147,7 +147,7 @@ func (r *Rejoining) ask(ctx context.Context, addrs []quorum.PeerAddr) error {
 	original, _ := r.m.ask(ctx, own) // it answers if this directory is a copy
 	maps.Copy(answers, original)
 	maps.DeleteFunc(answers, func(_ quorum.PeerAddr, a peerport.Cluster) bool {
-		return !a.HasLeader || (r.clusterID != 0 && a.ID != r.clusterID)
+		return !a.HasLeader || a.Self == proto.NoServer || (r.clusterID != 0 && a.ID != r.clusterID)
 	})
 	r.Cluster = recovery.Ensemble{}
 	newest, err := newestCluster(answers)
