@@ -89,7 +89,7 @@ func TestOutlines(t *testing.T) {
 		if n := reads.Load() - before; n != 1 {
 			t.Errorf("%d reads of segments, want one for the long key", n)
 		}
-		assert.Equal(t, outlines(t, struct{ mvcc.View }{view}), got)
+		assert.Equal(t, outlines(t, mvcc.UncheckedView{Records: view}), got)
 		view.Close()
 		compactAll(t, b, s)
 		require.NoError(t, b.collectSegments())
