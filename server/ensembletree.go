@@ -32,7 +32,7 @@ type treeReport struct{ state replica.ComparisonResult }
 // update reports a new result of the comparison.
 func (t *treeReport) update(e *ensemble) {
 	var now treeReport
-	now.state, _ = e.member.TreeState()
+	now.state = e.member.TreeComparison()
 	if now == *t {
 		return
 	}

@@ -35,7 +35,7 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	case zab.InstallSnapshot:
 		img, tail := e.member.ReceivedSnapshot(), e.member.ReceivedSnapshotTail()
 		keys := e.links.TakeStaged()
-		tree, _ := e.member.TreeState()
+		tree := e.member.TreeComparison()
 		if e.member.Recovery().Joins != 0 {
 			e.save(func() error { e.history.SetGivenUp(); return nil })
 		}

@@ -81,8 +81,7 @@ func (h *Host) takeWrites() (report func()) {
 		if j.write.Kind == zab.InstallSnapshot {
 			j.img, j.tail = h.m.ReceivedSnapshot(), h.m.ReceivedSnapshotTail()
 			j.received, h.staged = h.staged, nil
-			tree, _ := h.m.TreeState()
-			j.diverged = tree.Differs()
+			j.diverged = h.m.TreeComparison().Differs()
 			if len(j.tail) > 0 {
 				h.w.check.count("etcd transactions behind an image")
 			}

@@ -65,7 +65,7 @@ func (h *Host) runMember() {
 	if h.m.KeyComparison().Differs() && !h.w.keysMayDiffer {
 		h.w.recordFailure("server %d has found that its etcd keys differ", h.id)
 	}
-	if tree, _ := h.m.TreeState(); tree.Differs() && !h.w.treesMayDiffer {
+	if h.m.TreeComparison().Differs() && !h.w.treesMayDiffer {
 		h.w.recordFailure("server %d has found that its tree differs", h.id)
 	}
 	h.wake(wake)
