@@ -22,7 +22,7 @@ import (
 // The commands to which a rule does not apply, and why.
 var (
 	ownFlags = map[string]string{
-		"cli":        "has zkCli's flags; package cli tests its commands",
+		"cli":        "has zkCli's flags; package shell tests its commands",
 		"etcd":       "has etcd's flags",
 		"entrypoint": "runs another command",
 		"java-class": "has Java's flags",

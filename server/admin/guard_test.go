@@ -35,7 +35,7 @@ func TestCommandsHaveANeed(t *testing.T) {
 	for _, c := range slices.Concat(table, logLevelCommands) {
 		isOwn := !bytes.Contains(ofZooKeeper, []byte(">"+c.names[0]+"<"))
 		if c.need == 0 || (isOwn && c.need == open) {
-			t.Errorf("%s: choose its need in package guard", c.names[0])
+			t.Errorf("%s: choose its need in package httpaccess", c.names[0])
 		}
 		if c.need > httpaccess.Diagnostics && c.audit == "" {
 			t.Errorf("%s: choose its name in the audit log", c.names[0])

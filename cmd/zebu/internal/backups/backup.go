@@ -1,5 +1,5 @@
 // Package backups runs 'zebu backup', 'zebu restore' and 'zebu recover', and tells the user what
-// they do. Packages backup and survivor read and write the data.
+// they do. Packages backup and repair read and write the data.
 package backups
 
 import (

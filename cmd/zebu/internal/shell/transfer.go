@@ -80,7 +80,8 @@ func export(ctx context.Context, c *call) error {
 		return &usageError{"-format " + format + ": expected json or yaml"}
 	}
 	root := c.args[0]
-	nodes, err := treecopy.Read(ctx, c.zk, root, treecopy.ReadOptions{ACLs: true, Ephemerals: c.has("e")})
+	options := treecopy.ReadOptions{ACLs: true, Ephemerals: c.has("e")}
+	nodes, err := treecopy.Read(ctx, c.zk, root, options)
 	if err != nil {
 		return withNode(root, err)
 	}

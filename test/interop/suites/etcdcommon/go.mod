@@ -1,4 +1,4 @@
-module zebu/interop/etcdcommon
+module zebu/test/interop/suites/etcdcommon
 
 go 1.26.0
 
