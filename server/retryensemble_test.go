@@ -18,11 +18,13 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"zebu/internal/security/etcdauth"
 	"zebu/internal/sys/sock"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/memnet"
 	"zebu/test/harness/must"
 	"zebu/test/harness/zktest"
@@ -31,13 +33,14 @@ import (
 // goClientOf starts a gateway for a server, and returns etcd's client for it.
 func goClientOf(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
-	g, err := gateway.New(gateway.Options{
-		Node:      gatewayNode{s},
-		Log:       zap.NewNop(),
-		Limits:    s.Limits(),
-		Admission: s.Admission(),
-		Traffic:   s.Traffic(),
-	})
+	users := must.Get(etcdauth.New(etcdauth.Options{}))(t)
+	g, err := gateway.New(gatewaytest.WithDefaults(gateway.Options{
+		Node:          gatewayNode{s},
+		Limits:        s.Limits(),
+		Admission:     s.Admission(),
+		Traffic:       s.Traffic(),
+		Authenticator: users.Authenticator(s),
+	}))
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Stop(t.Context()) })
 	l, err := sock.Listen(t.Context(), new(net.ListenConfig), "127.0.0.1:0")

@@ -23,6 +23,7 @@ import (
 	"zebu/proto"
 	"zebu/server"
 	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/must"
 )
 
@@ -90,7 +91,7 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 	f.Server, err = server.New(server.Options{Config: c, Log: f.Log, Authority: keeper.Authority})
 	require.NoError(t, err)
 	f.node = &etcdNode{Server: f.Server}
-	api, err := gateway.New(gateway.Options{
+	api, err := gateway.New(gatewaytest.WithDefaults(gateway.Options{
 		Node:           f.node,
 		Log:            f.Log,
 		Authenticator:  keeper.Authenticator(f.node),
@@ -99,7 +100,7 @@ func start(t *testing.T, adjust ...func(*Options)) *fixture {
 		Limits:         f.Server.Limits(),
 		Admission:      f.Server.Admission(),
 		Traffic:        f.Server.Traffic(),
-	})
+	}))
 	require.NoError(t, err)
 	f.Etcd, f.Guard = api.LocalConn(), f.Server.NewGuard(nil)
 	ctx, cancel := context.WithCancel(context.Background())

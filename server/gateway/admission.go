@@ -17,12 +17,9 @@ import (
 // longSelection is the time from which the selection of keys counts as costly.
 const longSelection = time.Millisecond
 
-// clientOf returns the connection of a call as the scheduler knows it. It returns nil if clients
-// take no turns, or if the call has no connection.
+// clientOf returns the connection of a call as the scheduler knows it. It returns nil if the call
+// has no connection.
 func (s *Server) clientOf(ctx context.Context) *admission.Client {
-	if s.Admission == nil {
-		return nil
-	}
 	r, ok := ctx.Value(reservationKey{}).(*budget.Reservation)
 	if !ok {
 		r = s.newReservation(ctx)

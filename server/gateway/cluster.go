@@ -276,9 +276,6 @@ func name(id proto.ServerID) string { return "server." + strconv.FormatInt(int64
 
 // locate updates the client URLs of the members. If that fails, it keeps the previous ones.
 func (s *clusterServer) locate(ctx context.Context) {
-	if s.ClientURLs == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, s.RequestTimeout)
 	defer cancel()
 	if urls, err := s.ClientURLs(ctx); err == nil {

@@ -1,7 +1,6 @@
 package gateway_test
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net"
@@ -14,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"zebu/server/admission"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/must"
@@ -36,7 +34,6 @@ type server struct {
 func start(t testing.TB, nodes gatewaytest.Options, o gateway.Options) *server {
 	t.Helper()
 	s := &server{}
-	o.Admission = admission.New(2)
 	s.checkBudgetsAtEnd(t)
 	s.Server, s.node, s.addr = gatewaytest.Serve(t, nodes, o)
 	return s
@@ -52,9 +49,9 @@ func (s *server) checkBudgetsAtEnd(t testing.TB) {
 }
 
 // startInside is start without a socket, for the clock of package synctest.
-func startInside(t testing.TB, node gateway.Node, o gateway.Options) *server {
+func startInside(t testing.TB, node gatewaytest.NodeWithUsers, o gateway.Options) *server {
 	t.Helper()
-	o.Node, o.Log, o.Admission = node, zap.NewNop(), cmp.Or(o.Admission, admission.New(2))
+	o = gatewaytest.Complete(node, o)
 	s := &server{Server: must.Get(gateway.New(o))(t), addr: "inside:1"}
 	s.node, _ = node.(*gatewaytest.Node)
 	s.checkBudgetsAtEnd(t)

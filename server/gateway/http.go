@@ -79,9 +79,7 @@ func (s *Server) serveJSON() error {
 		mux.Handle("/v3/", s.sockets(s.limitBody(s.jsonCalls.handler(gateway))))
 	}
 	mux.HandleFunc("/version", s.serveVersion)
-	if s.Routes != nil {
-		mux.Handle("/zebu/", s.Routes)
-	}
+	mux.Handle("/zebu/", s.Routes)
 	s.serveReports(mux)
 	reports := http.NewServeMux()
 	s.serveReports(reports)

@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"go.uber.org/zap"
 
 	"zebu/mvcc"
 	"zebu/server/gateway"
@@ -51,7 +50,7 @@ func TestKeepAlivesOverlap(t *testing.T) {
 		node.renewed = append(node.renewed, make(chan struct{}))
 	}
 	close(node.renewed[leases])
-	g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
+	g := must.Get(gateway.New(gatewaytest.Complete(node, gateway.Options{})))(t)
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go g.Serve(l)
 	ctx := testContext(t)
@@ -91,7 +90,7 @@ func TestFailedKeepAlive(t *testing.T) {
 	node := must.Get(gatewaytest.New(gatewaytest.Options{}))(t)
 	defer node.Close()
 	for refused := range int64(3) {
-		o := gateway.Options{Node: refusingNode{node, mvcc.LeaseID(refused)}, Log: zap.NewNop()}
+		o := gatewaytest.Complete(refusingNode{node, mvcc.LeaseID(refused)}, gateway.Options{})
 		g := must.Get(gateway.New(o))(t)
 		defer g.Stop(ctx)
 		stream := must.Get(pb.NewLeaseClient(g.LocalConn()).LeaseKeepAlive(ctx))(t)
@@ -124,7 +123,7 @@ func TestOnlyClientsRenewLeases(t *testing.T) {
 	node := &renewalCounter{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	defer node.Close()
 	round := func(name []byte) {
-		g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
+		g := must.Get(gateway.New(gatewaytest.Complete(node, gateway.Options{})))(t)
 		defer g.Stop(ctx)
 		conn := g.LocalConn()
 		lease := must.Get(pb.NewLeaseClient(conn).LeaseGrant(ctx,

@@ -25,7 +25,7 @@ var unlimitedMethods = []string{
 
 // limiter returns nil if no rate is limited.
 func (s *Server) limiter() *clientlimit.Limiter {
-	if s.Limits != nil && s.Limits.HasRates() {
+	if s.Limits.HasRates() {
 		return s.Limits
 	}
 	return nil

@@ -10,8 +10,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"zebu/mvcc"
 	"zebu/proto"
@@ -222,10 +220,6 @@ func (s *maintenanceServer) Snapshot(
 	ctx := stream.Context()
 	if err := s.permit(ctx, r); err != nil {
 		return err
-	}
-	if s.SnapshotFile == nil {
-		return status.Error(codes.Unimplemented,
-			"etcdserver: this server does not support snapshots")
 	}
 	reserved, chunkBytes := s.newReservation(ctx), int64(snapshotChunk)
 	if reserved.IsJSON() {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"net"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -33,7 +34,12 @@ func (n *idleNode) Term() (proto.Epoch, proto.ServerID) {
 func startIdle(t *testing.T) (*Server, *idleNode) {
 	t.Helper()
 	node := &idleNode{}
-	s, err := New(Options{Node: node, Log: zap.NewNop(), ElectionTimeout: time.Second})
+	s, err := New(Options{
+		Node:            node,
+		Log:             zap.NewNop(),
+		Routes:          http.NotFoundHandler(),
+		ElectionTimeout: time.Second,
+	})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Stop(context.Background()) })
 	return s, node

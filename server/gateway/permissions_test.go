@@ -12,7 +12,6 @@ import (
 	"zebu/mvcc"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
-	"zebu/test/harness/must"
 )
 
 // divergedNode serves no keys, but still knows its users.
@@ -63,15 +62,4 @@ func TestEachCallReportsAnInvalidToken(t *testing.T) {
 		}
 		assert.Equal(g.t, before, g.state())
 	})
-}
-
-// An operator must not believe that such a server is protected.
-func TestAuthCannotBeEnabledWithoutAnAuthenticator(t *testing.T) {
-	s := startInside(t, newNode(t, gatewaytest.Options{}), gateway.Options{})
-	ctx, users := testContext(t), pb.NewAuthClient(s.dial(t))
-	_, err := users.AuthEnable(ctx, &pb.AuthEnableRequest{})
-	assert.ErrorIs(t, err, rpctypes.ErrGRPCAuthNotEnabled)
-	_, err = users.Authenticate(ctx, &pb.AuthenticateRequest{Name: "root"})
-	assert.ErrorIs(t, err, rpctypes.ErrGRPCAuthNotEnabled)
-	assert.False(t, must.Get(users.AuthStatus(ctx, &pb.AuthStatusRequest{}))(t).Enabled)
 }

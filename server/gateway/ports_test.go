@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/zap"
 
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
@@ -88,7 +87,7 @@ func TestEachPortAdmitsOnlyItsClients(t *testing.T) {
 }
 
 func TestUnusableCertificateDoesNotFallBackToPlainText(t *testing.T) {
-	o := gateway.Options{Node: newNode(t, gatewaytest.Options{}), Log: zap.NewNop()}
+	o := gatewaytest.Complete(newNode(t, gatewaytest.Options{}), gateway.Options{})
 	o.TLS = newTestCA(t).server()
 	o.TLS.KeyFile += ".missing"
 	var fault *gateway.TLSError

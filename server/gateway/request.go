@@ -62,9 +62,6 @@ type caller struct {
 }
 
 func (s *Server) identify(ctx context.Context) (caller, error) {
-	if s.Authenticator == nil {
-		return caller{}, nil
-	}
 	user, revision, err := s.Authenticator.Identify(ctx)
 	return caller{user, revision}, err
 }
@@ -110,10 +107,8 @@ func (s *Server) readOnce(ctx context.Context, r mvcc.Message, f func(*mvcc.Stor
 		return err
 	}
 	ifPermitted := func(state *mvcc.Store) error {
-		if s.Authenticator != nil {
-			if err := s.Authenticator.Permit(state, c.user, c.revision, r); err != nil {
-				return err
-			}
+		if err := s.Authenticator.Permit(state, c.user, c.revision, r); err != nil {
+			return err
 		}
 		return f(state)
 	}
@@ -125,9 +120,6 @@ func (s *Server) readOnce(ctx context.Context, r mvcc.Message, f func(*mvcc.Stor
 
 // permit checks the caller's permission for a request that does not read the state.
 func (s *Server) permit(ctx context.Context, r mvcc.Message) error {
-	if s.Authenticator == nil {
-		return nil
-	}
 	err := s.read(ctx, r, func(*mvcc.Store) error { return nil })
 	// An operator needs the status and the members just when the keys differ.
 	if errors.Is(err, mvcc.ErrKeysDiffer) {

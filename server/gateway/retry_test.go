@@ -15,7 +15,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -67,7 +66,7 @@ func startCutOff(t *testing.T, requestTimeout time.Duration) (*server, *cutOffNo
 	t.Parallel()
 	node := &cutOffNode{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	node.refusals.Store(1 << 40)
-	o := gateway.Options{Node: node, Log: zap.NewNop(), RequestTimeout: requestTimeout}
+	o := gatewaytest.Complete(node, gateway.Options{RequestTimeout: requestTimeout})
 	g := must.Get(gateway.New(o))(t)
 	t.Cleanup(func() {
 		g.Stop(context.Background())

@@ -140,17 +140,13 @@ func withRig(t *testing.T, test func(*rig)) { withTokenTTL(t, longTTL*time.Secon
 // withTokenTTL is withRig with tokens that expire.
 func withTokenTTL(t *testing.T, ttl time.Duration, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		keeper := must.Get(etcdauth.New(etcdauth.Options{
-			Cost:     bcrypt.MinCost,
-			TokenTTL: ttl,
-		}))(t)
 		config := must.Get(quorum.ParseConfig("server.1=192.0.2.1:2888:3888\n" +
 			"server.2=192.0.2.2:2888:3888\nserver.3=192.0.2.3:2888:3888\nversion=0"))(t)
 		node := &faultyNode{Node: newNode(t, gatewaytest.Options{
 			Config: config,
-			Mvcc:   mvcc.Options{Authority: keeper.Authority},
+			Users:  etcdauth.Options{Cost: bcrypt.MinCost, TokenTTL: ttl},
 		})}
-		g := &rig{t: t, node: node, users: keeper.Authenticator(node)}
+		g := &rig{t: t, node: node, users: node.Keeper().Authenticator(node)}
 		g.fill()
 		g.serve()
 		test(g)

@@ -67,26 +67,26 @@ type SnapshotFile func(view mvcc.View, send func(file io.Reader, size int64) err
 
 // Options configures a Server. Zero values mean etcd's defaults.
 type Options struct {
-	Node           Node           // required
-	Log            *zap.Logger    // required
-	Authenticator  Authenticator  // nil: there are no users, and everything is permitted
-	SnapshotFile   SnapshotFile   // nil: no snapshots
-	TLS            *TLSOptions    // nil: plain text
-	TLSPolicy      etcdtls.Policy // further restrictions of TLS
-	Membership     Membership     // nil: members are described by their server lines
-	Audit          *audit.Logger  // nil: there is no audit log
+	// These are required.
+	Node          Node
+	Log           *zap.Logger
+	Authenticator Authenticator
+	SnapshotFile  SnapshotFile
+	Routes        http.Handler // serves /zebu/ beside the JSON gateway
+	Limits        *clientlimit.Limiter
+	Admission     *admission.Scheduler
+	// ClientURLs returns the client URLs of the members, for MemberList. For a member without an
+	// entry, MemberList returns the member's host with the port of this server.
+	ClientURLs func(context.Context) (map[proto.ServerID]string, error)
+
+	TLS            *TLSOptions       // nil: plain text
+	TLSPolicy      etcdtls.Policy    // further restrictions of TLS
+	Membership     Membership        // nil: members are described by their server lines
+	Audit          *audit.Logger     // nil: there is no audit log
+	Traffic        *traffic.Recorder // nil: traffic is not recorded
 	Restrictions   Restrictions
 	JournalOptions JournalOptions
-	Routes         http.Handler // serves /zebu/ beside the JSON gateway, unless it is nil
 
-	Limits    *clientlimit.Limiter // nil: clients have no rate limits
-	Admission *admission.Scheduler // nil: clients take no turns
-	Traffic   *traffic.Recorder    // nil: traffic is not recorded
-
-	// ClientURLs returns the client URLs of the members, for MemberList. For a member without an
-	// entry, MemberList returns the member's host with the port of this server. If ClientURLs is
-	// nil, it does so for all members.
-	ClientURLs func(context.Context) (map[proto.ServerID]string, error)
 	// PermitReconfig decides whether the client with an address and certificates may change the
 	// members. etcd's permissions apply too; if it is nil, only they do.
 	PermitReconfig func(context.Context, netip.Addr, []*x509.Certificate) error

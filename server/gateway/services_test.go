@@ -230,9 +230,6 @@ func TestSnapshot(t *testing.T) {
 			t.Errorf("RemainingBytes is %d, want %d", part.RemainingBytes, left)
 		}
 	}
-	none := start(t, gatewaytest.Options{}, gateway.Options{})
-	_, err := readAll(must.Get(none.client(t).Snapshot(ctx))(t))
-	assert.Equal(t, codes.Unimplemented, status.Code(err), "without a writer: %v", err)
 }
 
 // Readers of lines have limits, which etcd's messages fit.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -40,7 +39,7 @@ func TestHealthOfStalledNode(t *testing.T) {
 	inner := must.Get(gatewaytest.New(gatewaytest.Options{}))(t)
 	node := &stallingNode{Node: inner, t: t}
 	defer node.Close()
-	o := gateway.Options{Node: node, Log: zap.NewNop(), ElectionTimeout: 10 * time.Millisecond}
+	o := gatewaytest.Complete(node, gateway.Options{ElectionTimeout: 10 * time.Millisecond})
 	o.RequestTimeout = time.Millisecond
 	g := must.Get(gateway.New(o))(t)
 	defer g.Stop(context.Background())

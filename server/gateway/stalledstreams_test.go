@@ -18,7 +18,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
-	"zebu/internal/security/etcdauth"
 	"zebu/mvcc"
 	"zebu/quorum"
 	"zebu/server/gateway"
@@ -57,13 +56,12 @@ type stallRig struct {
 // withStallRig runs a test with a standalone server if members is "".
 func withStallRig(t *testing.T, members string, test func(*testing.T, *stallRig)) {
 	synctest.Test(t, func(t *testing.T) {
-		keeper := must.Get(etcdauth.New(etcdauth.Options{}))(t)
-		o := gatewaytest.Options{Mvcc: mvcc.Options{Authority: keeper.Authority}}
+		var o gatewaytest.Options
 		if members != "" {
 			o.Config = must.Get(quorum.ParseConfig(members + "version=0"))(t)
 		}
 		node := &hangingNode{Node: newNode(t, o)}
-		s := startInside(t, node, gateway.Options{Authenticator: keeper.Authenticator(node)})
+		s := startInside(t, node, gateway.Options{})
 		test(t, &stallRig{s, t, node})
 	})
 }

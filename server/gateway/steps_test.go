@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"zebu/mvcc"
 	"zebu/server/gateway"
@@ -33,7 +32,7 @@ func TestLargeSelectionsReleaseTheLock(t *testing.T) {
 	const keys = 40_000
 	node := &countingNode{Node: must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 	defer node.Close()
-	g := must.Get(gateway.New(gateway.Options{Node: node, Log: zap.NewNop()}))(t)
+	g := must.Get(gateway.New(gatewaytest.Complete(node, gateway.Options{})))(t)
 	defer g.Stop(context.Background())
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = g.Serve(l) }()

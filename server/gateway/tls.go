@@ -245,7 +245,7 @@ func (s *Server) serveMixed(next http.Handler) http.Handler {
 // user. As in etcd, such a certificate does not identify the user of a JSON request, so the request
 // is refused while authentication is enabled.
 func (s *Server) hasIgnoredCommonName(r *http.Request) bool {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || s.Authenticator == nil {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return false
 	}
 	if r.TLS.VerifiedChains[0][0].Subject.CommonName == "" {

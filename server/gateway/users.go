@@ -4,22 +4,17 @@ import (
 	"context"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/mvcc"
 )
 
-// authServer is etcd's Auth service. It uses the [Authenticator]. Without one there are no users,
-// and none can be added.
+// authServer is etcd's Auth service. It uses the [Authenticator].
 type authServer struct{ *Server }
 
 // change proposes a request that changes users or roles.
 func change[T mvcc.Message](
 	ctx context.Context, s *authServer, r mvcc.Message,
 ) (resp T, err error) {
-	if s.Authenticator == nil {
-		return resp, rpctypes.ErrGRPCAuthNotEnabled
-	}
 	if err := s.Authenticator.Prepare(r); err != nil {
 		return resp, err
 	}
@@ -36,34 +31,18 @@ func change[T mvcc.Message](
 
 // query answers a request that only reads users or roles.
 func query[T mvcc.Message](ctx context.Context, s *authServer, r mvcc.Message) (resp T, err error) {
-	var answer mvcc.Message
-	if s.Authenticator == nil {
-		answer, err = noUsers(r)
-	} else if err = s.readIndex(ctx); err == nil {
-		err = s.read(ctx, r, func(state *mvcc.Store) (err error) {
-			answer, err = s.Authenticator.Query(state, r)
-			return err
-		})
+	if err := s.readIndex(ctx); err != nil {
+		return resp, err
 	}
+	var answer mvcc.Message
+	err = s.read(ctx, r, func(state *mvcc.Store) (err error) {
+		answer, err = s.Authenticator.Query(state, r)
+		return err
+	})
 	if err != nil {
 		return resp, err
 	}
 	return answer.(T), nil
-}
-
-// noUsers answers as etcd does before any users exist.
-func noUsers(r mvcc.Message) (mvcc.Message, error) {
-	switch r.(type) {
-	case *pb.AuthStatusRequest:
-		return &pb.AuthStatusResponse{AuthRevision: 1}, nil
-	case *pb.AuthUserListRequest:
-		return &pb.AuthUserListResponse{}, nil
-	case *pb.AuthRoleListRequest:
-		return &pb.AuthRoleListResponse{}, nil
-	case *pb.AuthRoleGetRequest:
-		return nil, rpctypes.ErrGRPCRoleNotFound
-	}
-	return nil, rpctypes.ErrGRPCUserNotFound
 }
 
 // withHeader completes the header of a response from the Authenticator.
@@ -79,9 +58,6 @@ func (s *Server) withHeader(h *pb.ResponseHeader) *pb.ResponseHeader {
 func (s *authServer) Authenticate(
 	ctx context.Context, r *pb.AuthenticateRequest,
 ) (*pb.AuthenticateResponse, error) {
-	if s.Authenticator == nil {
-		return nil, rpctypes.ErrGRPCAuthNotEnabled
-	}
 	var resp *pb.AuthenticateResponse
 	err := s.callBounded(ctx, func(bounded context.Context) (err error) {
 		resp, err = s.Authenticator.Authenticate(bounded, r)

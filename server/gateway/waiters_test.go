@@ -11,7 +11,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -54,7 +53,7 @@ func TestStopEndsWaiters(t *testing.T) {
 			ctx := testContext(t)
 			node := distantNode{must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
 			defer node.Close()
-			options := gateway.Options{Node: node, Log: zap.NewNop()}
+			options := gatewaytest.Complete(node, gateway.Options{})
 			g := must.Get(gateway.New(options))(t)
 			defer g.Stop(ctx)
 			l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)

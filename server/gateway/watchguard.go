@@ -18,7 +18,7 @@ var errLogInAgain = status.Error(codes.Unavailable,
 	"zebu: authentication has been enabled, or the user's password has changed: log in again")
 
 // watchGuard cancels the watches of a stream that its user may no longer read. It remembers the
-// user, so the watches outlast their token. It does nothing without an [Authenticator].
+// user, so the watches outlast their token.
 type watchGuard struct {
 	*Server
 	ctx     context.Context
@@ -43,7 +43,7 @@ type guardedWatch struct {
 func (g *watchGuard) follow() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.Authenticator == nil || g.ctx.Err() != nil {
+	if g.ctx.Err() != nil {
 		return
 	}
 	_, current := g.Authenticator.Revision()
@@ -68,12 +68,10 @@ func (g *watchGuard) close() {
 // create creates a watch that has been permitted. The permissions may change meanwhile, so it is
 // checked again with its first response.
 func (g *watchGuard) create(r *pb.WatchCreateRequest) {
-	if g.Authenticator != nil {
-		g.mu.Lock()
-		g.requested = append(g.requested, &guardedWatch{key: r.Key, rangeEnd: r.RangeEnd})
-		g.rememberUser()
-		g.mu.Unlock()
-	}
+	g.mu.Lock()
+	g.requested = append(g.requested, &guardedWatch{key: r.Key, rangeEnd: r.RangeEnd})
+	g.rememberUser()
+	g.mu.Unlock()
 	g.watches.Create(r)
 }
 
@@ -88,9 +86,6 @@ func (g *watchGuard) rememberUser() {
 
 // filter returns what the client gets in place of a response, which may be nil.
 func (g *watchGuard) filter(d *mvcc.WatchResponse) (*mvcc.WatchResponse, error) {
-	if g.Authenticator == nil {
-		return d, nil
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.byID[d.Watch]

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"zebu/internal/monitor/status"
+	"zebu/internal/security/etcdauth"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/quorum"
@@ -37,7 +38,8 @@ const maxQueue = 1000
 type Options struct {
 	ID       proto.ServerID // default 1
 	Config   *quorum.Config // the configuration to report; nil: none
-	Mvcc     mvcc.Options
+	Mvcc     mvcc.Options   // the node sets Authority
+	Users    etcdauth.Options
 	Progress time.Duration // the time between progress notifications
 	// Leaderless makes the node start without a leader. SetLeader sets one.
 	Leaderless bool
@@ -46,6 +48,7 @@ type Options struct {
 // Node is a server that stores its state in [mvcc.Memory]. One lock guards everything.
 type Node struct {
 	options Options
+	keeper  *etcdauth.Keeper
 	started time.Time
 	stop    context.CancelFunc
 	done    sync.WaitGroup
@@ -96,8 +99,14 @@ func New(o Options) (*Node, error) {
 	if o.Progress == 0 {
 		o.Progress = progressInterval
 	}
+	keeper, err := etcdauth.New(o.Users)
+	if err != nil {
+		return nil, err
+	}
+	o.Mvcc.Authority = keeper.Authority
 	n := &Node{
 		options: o,
+		keeper:  keeper,
 		started: time.Now(),
 		wake:    make(chan struct{}, 1),
 		storage: &storage{},
@@ -110,7 +119,6 @@ func New(o Options) (*Node, error) {
 	if o.Leaderless {
 		n.leader = proto.NoServer
 	}
-	var err error
 	if n.store, err = mvcc.Open(n.storage, o.Mvcc); err != nil {
 		return nil, err
 	}
@@ -121,6 +129,9 @@ func New(o Options) (*Node, error) {
 	n.done.Go(func() { n.keepTime(ctx) })
 	return n, nil
 }
+
+// Keeper returns the keeper of the node's users.
+func (n *Node) Keeper() *etcdauth.Keeper { return n.keeper }
 
 // Close stops the node and ends all its streams.
 func (n *Node) Close() {
