@@ -252,7 +252,7 @@ func TestMemberWithReusedZxidsTakesTheTreeOfTheQuorum(t *testing.T) {
 				_, err := late.TakeSnapshot()
 				require.NoError(late.t, err)
 			}
-			require.NoError(late.t, late.store.Purge(storage.MinRetain))
+			require.NoError(late.t, late.store.Purge(storage.MinRetain, storage.Period{}))
 			if last := fmt.Sprint("/undone", tt.undone-1); !late.filesHave("diverged.*", last) {
 				t.Errorf("no file diverged.* has %s after a purge", last)
 			}

@@ -227,7 +227,7 @@ func snapPeriod(cfg *conf.Config) storage.Period {
 
 func (s *snapshotter) purgePeriods(p storage.Period) {
 	store := s.history.Store
-	err := errors.Join(store.PurgePeriods(s.env.Config.Snapshot.Retain, p), store.PurgeReplaced())
+	err := errors.Join(store.Purge(s.env.Config.Snapshot.Retain, p), store.PurgeReplaced())
 	if err != nil {
 		s.env.Log.Warn("cannot purge old snapshots and logs", zap.Error(err))
 	}

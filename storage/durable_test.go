@@ -135,11 +135,11 @@ func TestLogEndsWhereTheNextBegins(t *testing.T) {
 	require.NoError(t, err)
 	_, _, log, _ := restore(t, opt)
 	assert.Equal(t, zxids(1, 9), log.zxids)
-	rep, err := VerifyLogBefore(opt.FS, "/data/version-2/log.1", "/data/version-2/log.6", opt.MaxRecord)
+	rep, err := VerifyLog(opt.FS, "/data/version-2/log.1", "/data/version-2/log.6", opt.MaxRecord)
 	require.NoError(t, err)
 	assert.EqualValues(t, 5, rep.Last)
 	assert.Equal(t, int64(len(old)), rep.Tail.Offset)
-	_, err = VerifyLog(opt.FS, "/data/version-2/log.1", opt.MaxRecord)
+	_, err = VerifyLog(opt.FS, "/data/version-2/log.1", "", opt.MaxRecord)
 	assert.Error(t, err, "VerifyLog finds no damage without the next log")
 }
 

@@ -109,7 +109,7 @@ func TestPurgeKeepsNeededLogs(t *testing.T) {
 	}
 	for _, needed := range []bool{true, false} {
 		s.RetainLogsAfter(z(2), needed)
-		require.NoError(t, s.Purge(MinRetain))
+		require.NoError(t, s.Purge(MinRetain, Period{}))
 		span, err := s.SpanAround(z(2), z(8), 1<<20)
 		if err != nil || (span.Through == z(8)) != needed {
 			t.Errorf("needed %t: %+v, %v; want a span through 8 only if it is needed",

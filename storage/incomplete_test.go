@@ -115,7 +115,7 @@ func TestIncompleteHistoryIsKept(t *testing.T) {
 	require.NoError(t, s.SetIncomplete("log.1: a sector is unreadable\nmore"))
 	before, err := vfs.OS.ReadDir(s.snapDir)
 	require.NoError(t, err)
-	require.NoError(t, s.Purge(3))
+	require.NoError(t, s.Purge(3, Period{}))
 	if after, _ := vfs.OS.ReadDir(s.snapDir); len(after) != len(before) {
 		t.Errorf("purged: %v, was %v", after, before)
 	}

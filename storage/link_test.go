@@ -259,7 +259,7 @@ func TestPurgeRemovesLinks(t *testing.T) {
 	for n := range uint32(MinRetain) {
 		require.NoError(t, writeSnapshot(s, proto.MakeZxid(3, 5+n)))
 	}
-	err := s.Purge(MinRetain)
+	err := s.Purge(MinRetain, Period{})
 	if got := linksOf(disk); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "link.300000001.") {
 		t.Errorf("got %v and %v, want only the link of the last log", got, err)
 	}
@@ -282,7 +282,7 @@ func TestPurgeRemovesRenamedFiles(t *testing.T) {
 	for n := range uint32(MinRetain) {
 		require.NoError(t, writeSnapshot(s, proto.MakeZxid(3, 5+n)))
 	}
-	require.NoError(t, s.Purge(MinRetain))
+	require.NoError(t, s.Purge(MinRetain, Period{}))
 	for name, want := range stays {
 		assert.Equal(t, want, slices.Contains(disk.Files("/data/version-2"), name),
 			"%s exists", name)

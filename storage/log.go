@@ -192,7 +192,7 @@ func (l *Log) requireEmpty(name string) error {
 	if _, err := l.opt.FS.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	rep, err := VerifyLog(l.opt.FS, name, l.opt.MaxRecord)
+	rep, err := VerifyLog(l.opt.FS, name, "", l.opt.MaxRecord)
 	if err == nil && rep.Txns > 0 {
 		err = fmt.Errorf("%s already contains transactions up to %v", name, rep.Last)
 	}

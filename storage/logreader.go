@@ -281,13 +281,10 @@ type LogReport struct {
 // VerifyLog reads a whole log. It checks every record, and that each transaction follows the
 // previous one. If [Store.Restore] would refuse the log, VerifyLog returns a [CorruptError] and a
 // report on the part before the damage.
-func VerifyLog(fsys vfs.FS, name string, maxRecord int) (LogReport, error) {
-	return VerifyLogBefore(fsys, name, "", maxRecord)
-}
-
-// VerifyLogBefore does the same as [VerifyLog] for a log that is not the last one in its directory.
-// The log ends where the next one begins.
-func VerifyLogBefore(fsys vfs.FS, name, nextName string, maxRecord int) (LogReport, error) {
+//
+// nextName is the next log in the directory, or "" for the last one. The log ends where the next
+// one begins.
+func VerifyLog(fsys vfs.FS, name, nextName string, maxRecord int) (LogReport, error) {
 	var rep LogReport
 	if st, err := fsys.Stat(name); err == nil {
 		rep.Size = st.Size()

@@ -108,7 +108,7 @@ var diskTasks = []diskTask{
 	{"epoch", "log writer", (*promises).enterEpoch},
 	{"mark", "mark", func(p *promises) error { return p.s.SyncHistoryEnd() }},
 	{"snapshot", "snapshot writer", func(p *promises) error { return p.snapshot(8) }},
-	{"purge", "purge", func(p *promises) error { return p.s.Purge(MinRetain) }},
+	{"purge", "purge", func(p *promises) error { return p.s.Purge(MinRetain, Period{}) }},
 }
 
 // mayOverlap reports whether a server can run both tasks at the same time.

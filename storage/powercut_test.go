@@ -40,7 +40,7 @@ func scenarios() map[string]scenario {
 		"epoch":       {running, []step{enterEpoch}},
 		"purge": {
 			[]step{start, snapshot},
-			[]step{func(m *machine) error { return m.s.Purge(MinRetain) }},
+			[]step{func(m *machine) error { return m.s.Purge(MinRetain, Period{}) }},
 		},
 		"purge after resyncs": {
 			[]step{start, resync(24), logBatch, resync(32)},

@@ -19,12 +19,6 @@ import (
 // (autopurge.snapRetainCount).
 const MinRetain = 3
 
-// Purge removes old snapshots and logs (docs/protocol/files.md#purge). keep is the number of valid
-// snapshots that remain. Purge keeps the newest ones, and all logs that they need. It verifies the
-// checksum of each snapshot that it counts. If there are fewer than keep valid snapshots, it
-// removes nothing. It always keeps the logs that are newer than the newest snapshot.
-func (s *Store) Purge(keep int) error { return s.PurgePeriods(keep, Period{}) }
-
 // Period is the least amount of log between two snapshots that the writes have caused. Either limit
 // ends a period.
 type Period struct {
@@ -32,10 +26,15 @@ type Period struct {
 	Bytes int64
 }
 
-// PurgePeriods is like [Store.Purge], but also keeps the newest keep snapshots that are a period
-// apart, and their logs. Snapshots after restarts and elections therefore do not shorten the
-// history. It removes the other snapshots between these.
-func (s *Store) PurgePeriods(keep int, p Period) error {
+// Purge removes old snapshots and logs (docs/protocol/files.md#purge). keep is the number of valid
+// snapshots that remain. Purge keeps the newest ones, and all logs that they need. It verifies the
+// checksum of each snapshot that it counts. If there are fewer than keep valid snapshots, it
+// removes nothing. It always keeps the logs that are newer than the newest snapshot.
+//
+// Unless p is zero, Purge also keeps the newest keep snapshots that are a period apart, and their
+// logs. Snapshots after restarts and elections therefore do not shorten the history. It removes the
+// other snapshots between these.
+func (s *Store) Purge(keep int, p Period) error {
 	if keep < MinRetain {
 		return fmt.Errorf("purge: %d snapshots are too few; keep at least %d", keep, MinRetain)
 	}

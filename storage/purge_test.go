@@ -43,7 +43,7 @@ func TestPurgePeriods(t *testing.T) {
 				require.NoError(t, os.Remove(filepath.Join(s.logDir, c.lostLog)))
 			}
 			for range 2 { // a second purge changes nothing
-				require.NoError(t, s.PurgePeriods(MinRetain, c.period))
+				require.NoError(t, s.Purge(MinRetain, c.period))
 				snaps, err := list(s.opt.FS, s.snapDir, snapshotPrefix)
 				require.NoError(t, err)
 				var kept []proto.Zxid

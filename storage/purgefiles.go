@@ -26,5 +26,5 @@ func PurgeFiles(opt Options, keep int) error {
 	if err := s.checkComplete(); err != nil {
 		return fmt.Errorf("purge: %w", err)
 	}
-	return s.Purge(keep)
+	return s.Purge(keep, Period{})
 }

@@ -428,7 +428,7 @@ func TestPurge(t *testing.T) {
 			for _, z := range c.corrupt {
 				writeFile(t, dataPath(opt, snapshotName(z, "")), "corrupt")
 			}
-			require.NoError(t, s.Purge(c.keep))
+			require.NoError(t, s.Purge(c.keep, Period{}))
 			for prefix, want := range map[string]z{snapshotPrefix: c.wantSnaps, logPrefix: c.wantLogs} {
 				files, _ := list(vfs.OS, s.snapDir, prefix)
 				var got z
@@ -440,7 +440,7 @@ func TestPurge(t *testing.T) {
 		})
 	}
 	s, _, _, _ := restore(t, options(t.TempDir()))
-	assert.Error(t, s.Purge(2), "Purge(2) succeeded")
+	assert.Error(t, s.Purge(2, Period{}), "Purge(2) succeeded")
 }
 
 func TestEpochs(t *testing.T) {

@@ -164,7 +164,7 @@ func (m *logModel) keep() {
 // purge checks that exactly the files remain that the last snapshots or RetainLogsAfter need.
 func (m *logModel) purge() {
 	logs := must.Get(list(m.opt.FS, m.logDir, logPrefix))(m.t)
-	require.NoError(m.t, m.Purge(MinRetain))
+	require.NoError(m.t, m.Purge(MinRetain, Period{}))
 	if len(m.snapshots) >= MinRetain {
 		isKept := func(i int) bool { return m.kept != nil && m.zxids[i] > *m.kept }
 		for len(m.snapshots) > MinRetain && !isKept(m.snapshots[1]) {
@@ -300,7 +300,7 @@ func TestCorruptRecordOfAnySizeIsNotATornWrite(t *testing.T) {
 		f := must.Get(disk.Create("/log.1"))(t)
 		require.NoError(t, writeLogHeader(f, g.Seed%2 == 0))
 		must.Get(f.WriteAt(records, fileHeaderSize))(t)
-		_, err := VerifyLog(disk, "/log.1", 256<<20)
+		_, err := VerifyLog(disk, "/log.1", "", 256<<20)
 		require.ErrorAs(t, err, new(*CorruptError))
 	})
 }

@@ -51,7 +51,7 @@ func TestLeaderGoesThroughItsStages(t *testing.T) {
 func TestLeaderThatHasEndedDoesNothing(t *testing.T) {
 	for want, end := range map[error]func(l *Leader){
 		ErrResigned:  (*Leader).Resign,
-		ErrDiskHangs: (*Leader).ResignForDisk,
+		ErrDiskHangs: func(l *Leader) { l.Leave(ErrDiskHangs) },
 		ErrLinkDown:  func(l *Leader) { l.Leave(ErrLinkDown) },
 	} {
 		p := servingLeader(t, LeaderOptions{SendWindow: txnSize, LogSync: true}, 2, 3)

@@ -24,6 +24,3 @@ func (l *Leader) OthersStoredEpoch() bool {
 	isNew := l.phase == waitingForAckEpoch || l.phase == syncing
 	return isNew && !stored.Has(l.o.ID) && l.verifier.HasQuorum(stored)
 }
-
-// ResignForDisk ends the role with [ErrDiskHangs].
-func (l *Leader) ResignForDisk() { l.end(ErrDiskHangs) }

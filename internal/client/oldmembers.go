@@ -48,7 +48,7 @@ func (c *Client) checkMode(ctx context.Context, mode proto.CreateMode) error {
 	var group errgroup.Group
 	for addr := range addrs {
 		group.Go(func() error {
-			text, _ := fourletter.AskWith(limited, c.o.Dial, addr, "srvr")
+			text, _ := fourletter.Ask(limited, c.o.Dial, addr, "srvr")
 			if s, _ := fourletter.ParseSummary(text); fourletter.IsBefore(s.Version, 5, 0) {
 				return fmt.Errorf("%s runs ZooKeeper 3.4, which a container or TTL node would "+
 					"break: replace that member first", addr)

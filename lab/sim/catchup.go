@@ -82,5 +82,5 @@ func (l *link) reportReceiving(until Time) {
 // purge removes the old snapshots and logs that no learner needs.
 func (h *Host) purge() error {
 	h.store.RetainLogsAfter(h.m.NeededLog())
-	return h.store.Purge(storage.MinRetain)
+	return h.store.Purge(storage.MinRetain, storage.Period{})
 }

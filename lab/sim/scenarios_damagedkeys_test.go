@@ -106,7 +106,7 @@ func winnerLacksLogs(t testing.TB) {
 	for range 5 {
 		s.putAndSnapshot(winner)
 	}
-	require.NoError(t, winner.store.Purge(storage.MinRetain))
+	require.NoError(t, winner.store.Purge(storage.MinRetain, storage.Period{}))
 	s.o.SlowFailover = 0xff // heartbeats would also pass over the winner in the end
 	loser.damageKeys()
 	winner.damageKeys()

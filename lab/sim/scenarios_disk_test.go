@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 
+	"zebu/storage"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -50,7 +52,7 @@ func snapshots(s *script) *Host {
 		s.write(c, 0)
 		s.RunUntil(s.now + 10*s.o.Fsync)
 	}
-	require.NoError(s.t, h.store.Purge(3))
+	require.NoError(s.t, h.store.Purge(3, storage.Period{}))
 	return h
 }
 

@@ -112,7 +112,7 @@ func oldKeys(purged bool) func(testing.TB) {
 			h.store.Log().Roll()
 			_, err := h.history.Snapshot(h.rep.Image())
 			if err == nil && purged {
-				err = h.store.Purge(storage.MinRetain)
+				err = h.store.Purge(storage.MinRetain, storage.Period{})
 			}
 			require.NoError(t, err)
 		}

@@ -164,7 +164,7 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	defer cancel()
 	m := member{ID: journal.ServerName(id), Address: addr}
 	var s fourletter.Summary
-	text, err := fourletter.AskWith(ctx, c.Dial, addr, "srvr")
+	text, err := fourletter.Ask(ctx, c.Dial, addr, "srvr")
 	if err == nil {
 		s, err = fourletter.ParseSummary(text)
 	}
@@ -180,7 +180,7 @@ func (c *console) ask(id proto.ServerID, addr string) member {
 	}
 	if m.Role == looking || (m.Role != unreachable && !c.Server.Server().Serving) {
 		word := memberinfo.ReportWord(m.Role != looking && m.Role != status.ReadOnly)
-		text, _ = fourletter.AskWith(ctx, c.Dial, addr, word) // only zebu responds
+		text, _ = fourletter.Ask(ctx, c.Dial, addr, word) // only zebu responds
 		m.remains = memberinfo.ParseRecoveryReport(text)
 	}
 	return m

@@ -126,7 +126,7 @@ func TestSearchMatchesWholeAddresses(t *testing.T) {
 func TestPollsAreOneClientInTraffic(t *testing.T) {
 	f := start(t)
 	for range 3 {
-		must.Get(fourletter.AskWith(t.Context(), client.DialPlain, f.Server.Addr().String(), "srvr"))(t)
+		must.Get(fourletter.Ask(t.Context(), client.DialPlain, f.Server.Addr().String(), "srvr"))(t)
 	}
 	var polls []string
 	query := object{"order": "load", "past": true}

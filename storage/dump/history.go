@@ -34,7 +34,7 @@ type History struct {
 
 // Run prints a line for each change and each gap, and then a summary.
 func (h *History) Run(ctx context.Context, out io.Writer) (err error) {
-	source, err := timetravel.Open(h.Dir, h.LogDir)
+	source, err := timetravel.Open(h.Dir, h.LogDir, "/")
 	if err != nil {
 		return err
 	}

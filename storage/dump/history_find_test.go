@@ -23,6 +23,6 @@ func TestSearchFindsTheDataBeforeTheLogs(t *testing.T) {
 		Only:  timetravel.Selection{Path: "/a"},
 		Found: func(c *Change) { got = append(got, c.Type+" "+string(c.Data)) },
 	}
-	must.Get(s.Run(t.Context(), must.Get(timetravel.Open(d.Path, ""))(t)))(t)
+	must.Get(s.Run(t.Context(), must.Get(timetravel.Open(d.Path, "", "/"))(t)))(t)
 	assert.Equal(t, []string{"snapshot good", "setData bad"}, got)
 }

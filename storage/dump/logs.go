@@ -109,7 +109,7 @@ type logPrinter struct {
 
 func (p *logPrinter) print(ctx context.Context, name string) error {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		source, err := timetravel.Open(name, "")
+		source, err := timetravel.Open(name, "", "/")
 		if err != nil {
 			return err
 		}

@@ -110,7 +110,7 @@ func VerifyLogs(w ui.Results, names []string) error {
 		if i+1 < len(names) {
 			next = names[i+1]
 		}
-		rep, err := storage.VerifyLogBefore(vfs.OS, name, next, maxTxn)
+		rep, err := storage.VerifyLog(vfs.OS, name, next, maxTxn)
 		var corrupt *storage.CorruptError
 		if err != nil && !errors.As(err, &corrupt) {
 			return err

@@ -161,6 +161,6 @@ func TestStateOfBackups(t *testing.T) {
 	assert.ErrorContains(t, err, "missing between 0x5 and 0x7")
 
 	corrupt(t, filepath.Join(all["0-5"].Path, "backup.json"), "test")
-	_, err = timetravel.Open(all["0-5"].Path, "")
+	_, err = timetravel.Open(all["0-5"].Path, "", "/")
 	assert.ErrorIs(t, err, backup.ErrCorrupt)
 }

@@ -30,7 +30,7 @@ type dataDir struct {
 	epoch  proto.Epoch
 	member bool
 
-	// These are set by [OpenLive] and [OpenSubtree].
+	// These are set by [OpenLive] and [Open].
 	live         Live
 	lacksTempDir bool
 }

@@ -325,13 +325,13 @@ func TestLiveLeavesOutUncommittedTransactions(t *testing.T) {
 func TestOpenDoesNotGuessTheDirectory(t *testing.T) {
 	h, root := newHistory(t), t.TempDir()
 	for i, name := range []string{"a", "b"} {
-		_, err := timetravel.Open(root, "")
+		_, err := timetravel.Open(root, "", "/")
 		require.Equal(t, i == 1, err == nil, "with %d directories: %v", i, err)
 		require.NoError(t, os.CopyFS(filepath.Join(root, name, "version-2"), os.DirFS(h.write(t, ""))))
 	}
-	_, err := timetravel.Open(root, "")
+	_, err := timetravel.Open(root, "", "/")
 	assert.ErrorContains(t, err, "several data directories")
-	_, err = timetravel.Open(filepath.Join(root, "a"), filepath.Join(root, "missing"))
+	_, err = timetravel.Open(filepath.Join(root, "a"), filepath.Join(root, "missing"), "/")
 	assert.ErrorIs(t, err, os.ErrNotExist, "a wrong dataLogDir")
 	_, err = timetravel.OpenLive(t.TempDir(), "", timetravel.Live{})
 	assert.ErrorContains(t, err, "neither a data directory")

@@ -105,7 +105,7 @@ func TestTransactionThatCannotBeDecodedIsNotSkipped(t *testing.T) {
 		d.Skip(0)
 		d.Txn(1, 1, op, &proto.DeleteTxn{Path: "\xff"})
 		d.Create(1, "/b", false)
-		source := must.Get(timetravel.OpenSubtree(d.Path, "", "/a"))(t)
+		source := must.Get(timetravel.Open(d.Path, "", "/a"))(t)
 		isEtcd := op == proto.OpEtcd
 		_, err := source.State(t.Context(), backup.Target{}, isEtcd, nil)
 		assert.Error(t, err, "a state after %v", op)

@@ -81,7 +81,7 @@ func TestSubtreeAgreesWithWholeState(t *testing.T) {
 		}
 	}
 	load := func(root string, z proto.Zxid) *znode.Tree {
-		s := must.Get(timetravel.OpenSubtree(d.Path, "", root))(t)
+		s := must.Get(timetravel.Open(d.Path, "", root))(t)
 		return must.Get(s.State(t.Context(), backup.Target{Zxid: &z}, false, nil))(t).Tree
 	}
 	// The counter of sequential children is all that a restore takes from an ancestor's Stat.

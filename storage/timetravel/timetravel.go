@@ -119,11 +119,10 @@ func (s *State) Close() error {
 
 // Open opens a directory of backups, one backup, a dataDir, or its version-2. logDir is the
 // dataLogDir, or "" if there is none.
-func Open(dir, logDir string) (Source, error) { return OpenSubtree(dir, logDir, "/") }
-
-// OpenSubtree is [Open] for a caller that needs only the znodes at, above and below path. The
-// states of a data directory then lack the others, so they fit beside a running server.
-func OpenSubtree(dir, logDir, path string) (Source, error) {
+//
+// path is "/", unless the caller needs only the znodes at, above and below another one. The states
+// of a data directory then lack the others, so they fit beside a running server.
+func Open(dir, logDir, path string) (Source, error) {
 	if !backup.IsDir(dir) {
 		d, err := openDataDir(dir, logDir)
 		if err != nil {

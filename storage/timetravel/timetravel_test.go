@@ -38,7 +38,7 @@ func (r *recorder) Txn(rec *storage.Record) error { return r.add(rec.Header.Zxid
 
 func open(t *testing.T, dir, logDir string) timetravel.Source {
 	t.Helper()
-	s, err := timetravel.Open(dir, logDir)
+	s, err := timetravel.Open(dir, logDir, "/")
 	require.NoError(t, err)
 	return s
 }
@@ -107,7 +107,7 @@ func TestSeparateLogDir(t *testing.T) {
 			filepath.Join(logs, name),
 		))
 	}
-	_, err := timetravel.Open(d.Path, "")
+	_, err := timetravel.Open(d.Path, "", "/")
 	assert.ErrorContains(t, err, "dataLogDir", "without the logs")
 	expectCalls(t, open(t, d.Path, logs), "begin(keys true) 0x1 0x2 0x3 0x100000001")
 }

@@ -30,14 +30,9 @@ var (
 	ErrNoAnswer = errors.New("closed the connection without a response")
 )
 
-// Ask sends word to the server at addr (host:port) and returns the answer. It stops waiting when
-// ctx ends.
-func Ask(ctx context.Context, addr, word string) (string, error) {
-	return AskWith(ctx, new(net.Dialer).DialContext, addr, word)
-}
-
-// AskWith is [Ask] over a connection that dial opens, such as one with TLS.
-func AskWith(
+// Ask sends word to the server at addr (host:port), over a connection that dial opens, and returns
+// the answer. It stops waiting when ctx ends.
+func Ask(
 	ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error),
 	addr, word string,
 ) (string, error) {

@@ -66,17 +66,17 @@ func TestAsk(t *testing.T) {
 		}
 		return word + " is not executed because it is not in the whitelist.\n"
 	})
-	text, err := Ask(t.Context(), addr, "ruok")
+	text, err := Ask(t.Context(), new(net.Dialer).DialContext, addr, "ruok")
 	assert.Equal(t, "imok", text, "ruok")
 	assert.NoError(t, err, "ruok")
-	if text, err := Ask(t.Context(), addr, "full"); len(text) != maxAnswer || err != nil {
+	if text, err := Ask(t.Context(), new(net.Dialer).DialContext, addr, "full"); len(text) != maxAnswer || err != nil {
 		t.Errorf("full: %d bytes, %v; want %d", len(text), err, maxAnswer)
 	}
 	for word, want := range map[string]error{"srvr": ErrNotServing, "mntr": ErrNotAllowed, "none": ErrNoAnswer} {
-		text, err := Ask(t.Context(), addr, word)
+		text, err := Ask(t.Context(), new(net.Dialer).DialContext, addr, word)
 		assert.ErrorIs(t, err, want, "%s: %q", word, text)
 	}
-	text, err = Ask(t.Context(), addr, "long")
+	text, err = Ask(t.Context(), new(net.Dialer).DialContext, addr, "long")
 	assert.Error(t, err)
 	assert.Empty(t, text)
 }
@@ -85,11 +85,11 @@ func TestAskTimeout(t *testing.T) {
 	addr := startServer(t, func(string) string { return "" })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	_, err := Ask(ctx, addr, "hang")
+	_, err := Ask(ctx, new(net.Dialer).DialContext, addr, "hang")
 	assert.ErrorIs(t, err, context.DeadlineExceeded, "no answer")
 	port, err := freeport.Next()
 	require.NoError(t, err)
-	_, err = Ask(t.Context(), fmt.Sprint("127.0.0.1:", port), "srvr")
+	_, err = Ask(t.Context(), new(net.Dialer).DialContext, fmt.Sprint("127.0.0.1:", port), "srvr")
 	assert.ErrorIs(t, err, syscall.ECONNREFUSED, "nobody there")
 }
 

@@ -53,7 +53,7 @@ func standaloneRoster() *memberinfo.Roster {
 func (t *Target) ask(ctx context.Context, addr, word string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	return fourletter.AskWith(ctx, t.Dial, addr, word)
+	return fourletter.Ask(ctx, t.Dial, addr, word)
 }
 
 // probeClientPort asks a server for its ensemble with four-letter words, without credentials.

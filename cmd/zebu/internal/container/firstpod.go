@@ -57,7 +57,7 @@ func askMode(ctx context.Context, cfg *conf.Config, m *quorum.Member) status.Mod
 	ctx, cancel := context.WithTimeout(ctx, podTimeout)
 	defer cancel()
 	addr := proto.HostPort{Host: m.Addrs[0].Host, Port: cmp.Or(m.Client.Port, cfg.Client.Addr.Port)}
-	text, _ := fourletter.Ask(ctx, addr.String(), "srvr")
+	text, _ := fourletter.Ask(ctx, new(net.Dialer).DialContext, addr.String(), "srvr")
 	summary, _ := fourletter.ParseSummary(text)
 	return summary.Mode
 }

@@ -41,7 +41,7 @@ func (c *container) checkZooKeeperHealth(ctx context.Context) error {
 		port = cfg.Client.SecureAddr
 	}
 	addr := samehost.Address(port.Host, &net.TCPAddr{Port: port.Port})
-	answer, err := fourletter.AskWith(ctx, samehost.Dialer(cfg), addr, "ruok")
+	answer, err := fourletter.Ask(ctx, samehost.Dialer(cfg), addr, "ruok")
 	if err != nil {
 		return fmt.Errorf("send ruok to %s: %w", addr, err)
 	}

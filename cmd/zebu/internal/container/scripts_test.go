@@ -137,7 +137,7 @@ func TestNewPodsAreNoQuorumWithoutTheFirst(t *testing.T) {
 	<-start(3, "/datalog/version-2/log.100000001")
 	done := start(3, "/data/version-2/snapshot.0")
 	wait.Until(t, "the waiting pod's response to a probe", func() bool {
-		response, _ := fourletter.Ask(t.Context(), addr(6), "ruok")
+		response, _ := fourletter.Ask(t.Context(), new(net.Dialer).DialContext, addr(6), "ruok")
 		return response == "imok"
 	})
 	election, err := net.Listen("tcp", addr(0))

@@ -118,7 +118,7 @@ func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	before := time.Now()
-	text, err := fourletter.AskWith(ctx, c.Dial, s.Addr, memberinfo.Word)
+	text, err := fourletter.Ask(ctx, c.Dial, s.Addr, memberinfo.Word)
 	var r memberinfo.Roster
 	if err != nil || json.Unmarshal([]byte(text), &r) != nil || r.Time == 0 {
 		return nil
@@ -170,7 +170,7 @@ func countByAddress(conns []connlist.Conn) map[string]int {
 func (c *Collector) ask(ctx context.Context, s *Server, word string) string {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	answer, err := fourletter.AskWith(ctx, c.Dial, s.Addr, word)
+	answer, err := fourletter.Ask(ctx, c.Dial, s.Addr, word)
 	if err != nil {
 		s.failures[word] = err
 		return ""

@@ -96,7 +96,7 @@ func (p *clientPorts) checkServing(ctx context.Context, m *connect.Member) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.target.Timeout)
 	defer cancel()
-	text, err := fourletter.AskWith(ctx, p.target.Dial, m.Client, "srvr")
+	text, err := fourletter.Ask(ctx, p.target.Dial, m.Client, "srvr")
 	if errors.Is(err, fourletter.ErrNotServing) {
 		return errors.New("it is not serving")
 	}

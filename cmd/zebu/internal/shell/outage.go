@@ -40,7 +40,7 @@ func (s *shell) whyNotServing(ctx context.Context, addr string) string {
 	if dial == nil {
 		dial = client.DialPlain
 	}
-	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
+	text, err := fourletter.Ask(ctx, dial, addr, "srvr")
 	advice := " See zebu status --server " + terminal.ShellWord(addr)
 	if why, ok := errors.AsType[*fourletter.NotServingError](err); ok {
 		return "The server is running but not serving: " + terminal.Line(why.Reason) + "." + advice

@@ -193,7 +193,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 	}
 	var more sync.WaitGroup
 	more.Go(func() {
-		if text, err := fourletter.AskWith(ctx, q.Dial, addr, "mntr"); err == nil {
+		if text, err := fourletter.Ask(ctx, q.Dial, addr, "mntr"); err == nil {
 			v := fourletter.ParseMonitor(text)
 			if global, ok := v.Int("global_sessions"); ok {
 				local, _ := v.Int("local_sessions")
@@ -205,7 +205,7 @@ func (q *Query) queryServer(ctx context.Context, addr string) Server {
 		}
 	})
 	more.Go(func() {
-		if text, err := fourletter.AskWith(ctx, q.Dial, addr, "conf"); err == nil {
+		if text, err := fourletter.Ask(ctx, q.Dial, addr, "conf"); err == nil {
 			s.Config = fourletter.ParseConfig(text)
 			if id, ok := s.Config.Int("serverId"); ok && s.Role != status.Standalone {
 				s.ID = &id
@@ -228,7 +228,7 @@ func (s *Server) setSummary(sum fourletter.Summary) {
 // queryLastZxid asks a server for its last zxid and its report. Only zebu answers.
 func (s *Server) queryLastZxid(ctx context.Context, dial client.DialFunc) {
 	hasLeader := s.Role != Looking && s.Role != status.ReadOnly
-	text, err := fourletter.AskWith(ctx, dial, s.Address, memberinfo.ReportWord(hasLeader))
+	text, err := fourletter.Ask(ctx, dial, s.Address, memberinfo.ReportWord(hasLeader))
 	var z proto.Zxid
 	if _, scanErr := fmt.Sscanf(text, "Zxid: 0x%x", (*int64)(&z)); err != nil || scanErr != nil {
 		return
@@ -259,7 +259,7 @@ func (s *Server) setRemains(r *memberinfo.RecoveryReport) {
 func QuerySummary(
 	ctx context.Context, dial client.DialFunc, addr string,
 ) (fourletter.Summary, error) {
-	text, err := fourletter.AskWith(ctx, dial, addr, "srvr")
+	text, err := fourletter.Ask(ctx, dial, addr, "srvr")
 	if err != nil {
 		return fourletter.Summary{}, err
 	}
