@@ -38,6 +38,13 @@ func (s SessionID) String() string { return "0x" + strconv.FormatUint(uint64(s),
 // Unix epoch. Times for expiry come from a monotonic clock.
 type Millis int64
 
+// Reserved nodes (docs/protocol/client.md#reserved-nodes). They are outside any chroot.
+const (
+	SystemPath = "/zookeeper"
+	QuotaPath  = "/zookeeper/quota"
+	ConfigPath = "/zookeeper/config" // each reconfiguration writes the new configuration to it
+)
+
 // Special ephemeral owners (docs/protocol/client.md#node-types). The owner of an ephemeral node is
 // its session, and that of a persistent node is 0. The owner of a container is ContainerOwner, and
 // that of a TTL node is TTLOwnerPrefix | ttl.

@@ -29,7 +29,7 @@ func (s *Server) PermitReconfig(
 	}
 	defer s.state.RUnlock()
 	tree := r.Tree()
-	acl := tree.ACL(tree.Lookup("/zookeeper/config")) // no client can delete it
+	acl := tree.ACL(tree.Lookup(proto.ConfigPath)) // no client can delete it
 	switch {
 	case mayConnect && tree.Permits(acl, proto.PermWrite, ids):
 		return nil

@@ -24,7 +24,7 @@ func (s *Server) Roster() *memberinfo.Roster {
 }
 
 // RosterIsPublic reports whether a client without credentials could read the members.
-func (s *Server) RosterIsPublic() bool { return s.isPublic("/zookeeper/config") }
+func (s *Server) RosterIsPublic() bool { return s.isPublic(proto.ConfigPath) }
 
 // isPublic reports whether a client can read a znode without credentials. It does not wait for a
 // server that hangs.

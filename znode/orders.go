@@ -28,7 +28,7 @@ func (t *Tree) IsUnused() bool {
 		own++
 	}
 	hasData := func(path string) bool {
-		return path != configPath && len(t.node(t.resolve(path)).Data()) > 0
+		return path != proto.ConfigPath && len(t.node(t.resolve(path)).Data()) > 0
 	}
 	return t.count == own && !slices.ContainsFunc(reservedPaths, hasData)
 }

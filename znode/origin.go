@@ -7,11 +7,11 @@ import "zebu/proto"
 //
 // The origin is the czxid of /zookeeper/config. No client can change that, the digest does not
 // cover it, and every version of ZooKeeper and zebu keeps it in snapshots.
-func (t *Tree) Origin() proto.Zxid { return t.Lookup(configPath).czxid }
+func (t *Tree) Origin() proto.Zxid { return t.Lookup(proto.ConfigPath).czxid }
 
 // SetOrigin sets the result of [Tree.Origin]. The new history has no basis.
 func (t *Tree) SetOrigin(z proto.Zxid) {
-	config := t.writable(t.resolve(configPath))
+	config := t.writable(t.resolve(proto.ConfigPath))
 	config.czxid, config.ctime = z, 0
 }
 
@@ -27,7 +27,7 @@ const (
 // Like the origin, the basis is in fields of built-in nodes that never change: the ctime of
 // /zookeeper/config, and the czxid and the ctime of /zookeeper/quota.
 func (t *Tree) Basis() (basis proto.Position, ok bool) {
-	kind, quota := t.Lookup(configPath).ctime, t.Lookup(quotaPath)
+	kind, quota := t.Lookup(proto.ConfigPath).ctime, t.Lookup(proto.QuotaPath)
 	if t.Origin() == 0 || quota == nil || (kind != wholeBasis && kind != basisWithLostKeys) {
 		return basis, false
 	}
@@ -42,7 +42,7 @@ func (t *Tree) SetBasis(basis proto.Position) {
 	if basis.LostKeys {
 		kind = basisWithLostKeys
 	}
-	t.writable(t.resolve(configPath)).ctime = kind
-	quota := t.writable(t.resolve(quotaPath))
+	t.writable(t.resolve(proto.ConfigPath)).ctime = kind
+	quota := t.writable(t.resolve(proto.QuotaPath))
 	quota.czxid, quota.ctime = basis.Zxid, proto.Millis(basis.Origin)
 }

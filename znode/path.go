@@ -3,13 +3,8 @@ package znode
 import (
 	"strings"
 	"unicode/utf8"
-)
 
-// Reserved nodes (docs/protocol/client.md#reserved-nodes).
-const (
-	systemPath = "/zookeeper"
-	quotaPath  = "/zookeeper/quota"
-	configPath = "/zookeeper/config"
+	"zebu/proto"
 )
 
 // ValidatePath reports whether path is a valid path of a node (docs/protocol/client.md#paths).
@@ -70,14 +65,15 @@ func watchPath(path string) string {
 
 // isReserved reports whether path is a reserved node, which must not be deleted.
 func isReserved(path string) bool {
-	return path == "/" || path == systemPath || path == quotaPath || path == configPath
+	return path == "/" || path == proto.SystemPath || path == proto.QuotaPath ||
+		path == proto.ConfigPath
 }
 
 // isSystemPath reports whether the node at path is left out of the digest: all nodes below
 // /zookeeper are.
 func isSystemPath(path string) bool {
-	const n = len(systemPath)
-	return len(path) > n && path[:n] == systemPath && path[n] == '/'
+	const n = len(proto.SystemPath)
+	return len(path) > n && path[:n] == proto.SystemPath && path[n] == '/'
 }
 
 // pathLen returns the length of a path in UTF-16 units, which ZooKeeper adds to the data size. A

@@ -93,7 +93,7 @@ func TestWritesNeedTheirPermission(t *testing.T) {
 		{proto.OpMulti, multiOf(proto.OpSetData, set), "/p/n", proto.PermWrite},
 		{proto.OpMulti, multiOf(proto.OpCheck, pathAnd("/p/n", -1)), "/p/n", proto.PermRead},
 		{proto.OpMulti, multiOf(proto.OpCheckNotExists, pathAnd("/p/n", 7)), "/p/n", proto.PermRead},
-		{proto.OpReconfig, reconfigBody(&joining, nil, nil, -1), configPath, proto.PermWrite},
+		{proto.OpReconfig, reconfigBody(&joining, nil, nil, -1), proto.ConfigPath, proto.PermWrite},
 	} {
 		for granted := range proto.PermAll + 1 {
 			want := proto.ErrNoAuth

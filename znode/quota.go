@@ -9,8 +9,8 @@ import (
 	"zebu/proto"
 )
 
-// Names of the two nodes that define a quota. They are below quotaPath followed by the path that
-// has the quota (docs/protocol/client.md#quotas).
+// Names of the two nodes that define a quota. They are below proto.QuotaPath followed by the
+// path that has the quota (docs/protocol/client.md#quotas).
 const (
 	limitsName = "zookeeper_limits"
 	statsName  = "zookeeper_stats"
@@ -82,7 +82,7 @@ func (u *usage) text() []byte {
 // quotaOf returns the path whose quota a child of parent defines. It returns false if parent is not
 // a node for quotas.
 func quotaOf(parent string) (path string, ok bool) {
-	path, ok = strings.CutPrefix(parent, quotaPath)
+	path, ok = strings.CutPrefix(parent, proto.QuotaPath)
 	return path, ok && (path == "" || path[0] == '/')
 }
 
@@ -130,7 +130,7 @@ func (t *Tree) quotaChanged(path string, count, size int) {
 	if !ok {
 		return
 	}
-	statsPath := quotaPath + prefix + "/" + statsName
+	statsPath := proto.QuotaPath + prefix + "/" + statsName
 	if idx := t.resolve(statsPath); idx != 0 {
 		n := t.writable(idx)
 		u := parseUsage(n.Data())
@@ -143,7 +143,7 @@ func (t *Tree) quotaChanged(path string, count, size int) {
 // updateQuotaUsage writes the number and size of all nodes at and below path to the stats node of
 // its quota.
 func (t *Tree) updateQuotaUsage(path string) {
-	statsPath := quotaPath + path + "/" + statsName
+	statsPath := proto.QuotaPath + path + "/" + statsName
 	idx := t.resolve(statsPath)
 	if idx == 0 {
 		return
@@ -180,7 +180,7 @@ func (t *Tree) walk(top uint32, visit func(*Node)) {
 // quotaSetup finds the quotas of a newly loaded tree and recomputes their usage, as ZooKeeper does.
 // The usage in a snapshot may be out of date.
 func (t *Tree) quotaSetup() {
-	top := t.resolve(quotaPath)
+	top := t.resolve(proto.QuotaPath)
 	if top == 0 {
 		return
 	}
@@ -209,8 +209,8 @@ func (t *Tree) checkHardLimits(path string, count, size int) proto.ErrCode {
 	if !ok {
 		return proto.OK
 	}
-	limits := t.Lookup(quotaPath + prefix + "/" + limitsName)
-	stats := t.Lookup(quotaPath + prefix + "/" + statsName)
+	limits := t.Lookup(proto.QuotaPath + prefix + "/" + limitsName)
+	stats := t.Lookup(proto.QuotaPath + prefix + "/" + statsName)
 	if limits == nil || stats == nil {
 		return proto.OK
 	}
@@ -254,7 +254,7 @@ func (t *Tree) Quotas() []Quota {
 	out := make([]Quota, 0, len(t.quotas))
 	for path := range t.quotas {
 		q := Quota{Path: path, CountLimit: -1, BytesLimit: -1, Count: -1, Bytes: -1}
-		if n := t.Lookup(quotaPath + path + "/" + limitsName); n != nil {
+		if n := t.Lookup(proto.QuotaPath + path + "/" + limitsName); n != nil {
 			u := parseUsage(n.Data())
 			q.CountLimit, q.BytesLimit = u.countHard, u.bytesHard
 			if q.CountLimit < 0 {
@@ -264,7 +264,7 @@ func (t *Tree) Quotas() []Quota {
 				q.BytesLimit = u.bytes
 			}
 		}
-		if n := t.Lookup(quotaPath + path + "/" + statsName); n != nil {
+		if n := t.Lookup(proto.QuotaPath + path + "/" + statsName); n != nil {
 			u := parseUsage(n.Data())
 			q.Count, q.Bytes = u.count, u.bytes
 		}

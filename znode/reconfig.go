@@ -54,16 +54,16 @@ func (p *Planner) planReconfig(dst []byte, d *proto.Decoder) ([]byte, proto.ErrC
 	}
 	next.Version = p.o.zxid
 	var node state
-	if err := p.lookupPermitted(configPath, proto.PermWrite, &node); err != proto.OK {
+	if err := p.lookupPermitted(proto.ConfigPath, proto.PermWrite, &node); err != proto.OK {
 		return dst, err
 	}
 	text := next.String()
 	node.dataSet(p.o.zxid, p.now, -1)
 	node.size = int32(len(text))
-	p.o.put(configPath, &node)
+	p.o.put(proto.ConfigPath, &node)
 	p.proposedConfig = next
 	p.ensemble.Config, p.ensemble.Pending = next, true
-	t := proto.SetDataTxn{Path: configPath, Data: []byte(text), Version: -1}
+	t := proto.SetDataTxn{Path: proto.ConfigPath, Data: []byte(text), Version: -1}
 	return t.Append(dst), proto.OK
 }
 
@@ -123,8 +123,8 @@ func ConfigOf(op proto.OpCode, body []byte) (text []byte, ok bool) {
 func (t *Tree) SetConfig(c *quorum.Config, now proto.Millis, res *Result) {
 	res.reset(proto.OpReconfig)
 	t.addReserved() // a snapshot of ZooKeeper 3.4 does not contain the node
-	res.Path = configPath
+	res.Path = proto.ConfigPath
 	h := proto.TxnHeader{Zxid: c.Version, Time: now}
-	x := txn{path: configPath, data: []byte(c.String()), version: -1}
+	x := txn{path: proto.ConfigPath, data: []byte(c.String()), version: -1}
 	res.Err = t.applySetData(&h, &x, &res.Stat, res)
 }

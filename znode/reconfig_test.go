@@ -93,14 +93,14 @@ func TestReconfigMatchesApache(t *testing.T) {
 		got := res.Changes[0]
 		assert.Len(t, res.Changes, 1)
 		assert.Equal(t, proto.EventNodeDataChanged, got.Type)
-		assert.Equal(t, configPath, got.Path)
+		assert.Equal(t, proto.ConfigPath, got.Path)
 	}
 }
 
 // checkConfigNode compares /zookeeper/config with the node of Apache ZooKeeper after transaction z.
 func checkConfigNode(t *testing.T, tree *Tree, text string, z proto.Zxid, mtime proto.Millis) {
 	t.Helper()
-	n := tree.Lookup(configPath)
+	n := tree.Lookup(proto.ConfigPath)
 	var st proto.Stat
 	tree.Stat(n, &st)
 	want := proto.Stat{Mzxid: z, Mtime: mtime, Version: -1, Aversion: -1, DataLength: int32(len(text))}
@@ -113,7 +113,7 @@ func TestReconfigTxn(t *testing.T) {
 	const before = "server.1=127.0.0.1:33551:47537:participant;0.0.0.0:52015\nserver.2=127.0.0.1:53935:54729:participant\n" +
 		"server.3=127.0.0.1:50219:38979:participant;127.0.0.1:43861\nversion="
 	h := proto.TxnHeader{ClientID: 0x10000afdb940000, Cxid: 14, Zxid: 0x100000007, Time: 0x1a1fca4d786, Type: proto.OpReconfig}
-	body := proto.SetDataTxn{Path: configPath, Data: []byte(before + "100000007"), Version: -1}
+	body := proto.SetDataTxn{Path: proto.ConfigPath, Data: []byte(before + "100000007"), Version: -1}
 	digest := proto.TxnDigest{Version: 2, TreeDigest: 0x51c6d660}
 	want := digest.Append(body.Append(h.Append(nil)))
 
@@ -130,7 +130,7 @@ func TestReconfigTxn(t *testing.T) {
 }
 
 func TestConfigOf(t *testing.T) {
-	set := (&proto.SetDataTxn{Path: configPath, Data: []byte("x"), Version: -1}).Append(nil)
+	set := (&proto.SetDataTxn{Path: proto.ConfigPath, Data: []byte("x"), Version: -1}).Append(nil)
 	for _, c := range []struct {
 		op   proto.OpCode
 		body []byte
@@ -209,7 +209,7 @@ func TestOneReconfigAtATime(t *testing.T) {
 	p.SetEnsemble(Ensemble{Config: parseConfig(t, threeServers+"6"), Synced: quorum.NewSet(1, 2, 3)})
 	assert.Equal(t, proto.ErrBadVersion, plan(reconfig, 8), "of version 5 when 0x56 is in effect")
 	// After a write by a client, the version continues from -1.
-	set := (&proto.SetDataRequest{Path: configPath, Data: []byte("x"), Version: -1}).Append(nil)
+	set := (&proto.SetDataRequest{Path: proto.ConfigPath, Data: []byte("x"), Version: -1}).Append(nil)
 	err = plan(Request{Op: proto.OpSetData, Body: set, IDs: super}, 9)
 	assert.Equal(t, proto.OK, err)
 	assert.Zero(t, res.Stat.Version)
@@ -225,7 +225,7 @@ func TestSetConfig(t *testing.T) {
 	checkConfigNode(t, tree, threeServers, 5, 77)
 	assert.Equal(t, proto.OK, res.Err)
 	require.Len(t, res.Changes, 1)
-	assert.Equal(t, configPath, res.Changes[0].Path)
+	assert.Equal(t, proto.ConfigPath, res.Changes[0].Path)
 	assert.Equal(t, proto.EventNodeDataChanged, res.Changes[0].Type)
 	d, _ := tree.Digest()
 	assert.Equal(t, digest, d)

@@ -32,7 +32,7 @@ func WithoutSessionKeys(acl []proto.ACL) []proto.ACL {
 
 // SessionKeys returns the encoded keys of session passwords, or "". They are secret.
 func (t *Tree) SessionKeys() string {
-	acl := t.acls.entries[t.Lookup(configPath).acl].list
+	acl := t.acls.entries[t.Lookup(proto.ConfigPath).acl].list
 	if n := len(WithoutSessionKeys(acl)); n < len(acl) {
 		return strings.TrimPrefix(acl[n].ID.ID, sessionKeysPrefix)
 	}
@@ -51,15 +51,15 @@ func (p *Planner) planSessionKeys(
 	}
 	p.sessionKeys = string(d.Rest())
 	var node state
-	p.o.readState(configPath, &node)
-	acl := p.storedACL(configPath, node.acl)
-	t := proto.SetACLTxn{Path: configPath, ACL: acl, Version: node.aversion}
+	p.o.readState(proto.ConfigPath, &node)
+	acl := p.storedACL(proto.ConfigPath, node.acl)
+	t := proto.SetACLTxn{Path: proto.ConfigPath, ACL: acl, Version: node.aversion}
 	return t.Append(dst), proto.OpSetACL, proto.OK
 }
 
 // storedACL returns the ACL to store for a node with the given visible entries.
 func (p *Planner) storedACL(path string, visible []proto.ACL) []proto.ACL {
-	if path != configPath || p.sessionKeys == "" {
+	if path != proto.ConfigPath || p.sessionKeys == "" {
 		return visible
 	}
 	keys := proto.ACL{ID: proto.ID{Scheme: "digest", ID: sessionKeysPrefix + p.sessionKeys}}

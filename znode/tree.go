@@ -77,7 +77,7 @@ func New(opts Options) *Tree {
 }
 
 // reservedPaths are the nodes that every tree has.
-var reservedPaths = []string{"", systemPath, quotaPath, configPath}
+var reservedPaths = []string{"", proto.SystemPath, proto.QuotaPath, proto.ConfigPath}
 
 // addReserved adds the reserved nodes that are missing.
 func (t *Tree) addReserved() {
@@ -87,7 +87,7 @@ func (t *Tree) addReserved() {
 		}
 		var m meta
 		list := openACL
-		if path == configPath {
+		if path == proto.ConfigPath {
 			m.aversion = -1
 			list = readOnlyACL
 		}

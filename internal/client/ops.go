@@ -13,9 +13,6 @@ import (
 // AnyVersion matches every version of a node or of an ACL.
 const AnyVersion int32 = -1
 
-// configPath is the node with the ensemble's configuration. It is outside any chroot.
-const configPath = "/zookeeper/config"
-
 // OpenACL returns an ACL that grants all permissions to everyone.
 func OpenACL() []proto.ACL {
 	return []proto.ACL{{Perms: proto.PermAll, ID: proto.ID{Scheme: "world", ID: "anyone"}}}
@@ -355,7 +352,7 @@ func (s *session) removeWatches(t proto.WatcherType, path string) {
 // Config returns the ensemble's configuration
 // (docs/protocol/reconfiguration.md#configuration-text). The chroot does not matter.
 func (c *Client) Config(ctx context.Context, watch bool) ([]byte, proto.Stat, error) {
-	return c.Absolute().Get(ctx, configPath, watch)
+	return c.Absolute().Get(ctx, proto.ConfigPath, watch)
 }
 
 // Reconfig is a change of the ensemble's configuration. Set either Members, or Joining and Leaving.

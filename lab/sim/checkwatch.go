@@ -8,9 +8,6 @@ import (
 	"zebu/proto/adminaction"
 )
 
-// configPath is the node of the configuration. The model has neither it nor the orders.
-const configPath = "/zookeeper/config"
-
 // recordSeen records the newest zxid that a client has seen. A snapshot may have the zxid of the
 // start of an epoch, which counts like the last transaction before it.
 func (c *checker) recordSeen(cl *client, z proto.Zxid) {
@@ -82,7 +79,8 @@ func (c *checker) checkEvent(cl *client, hdr *proto.ReplyHeader, body []byte) {
 		return
 	}
 	s := c.committedState(cl, hdr.Zxid)
-	isServersOwn := ev.Path == configPath || ev.Path == adminaction.Path
+	// The model has neither the configuration nor the orders.
+	isServersOwn := ev.Path == proto.ConfigPath || ev.Path == adminaction.Path
 	if s == nil || (isServersOwn && cl.recursiveWatch.registered) {
 		return
 	}

@@ -89,7 +89,7 @@ func (s *State) index(seed maphash.Seed) (*index, error) {
 		acls[id] = maphash.Bytes(seed, b)
 	}
 	img.Nodes(func(path string, data []byte, acl int64, st *proto.StatPersisted) bool {
-		if path != configPath {
+		if path != proto.ConfigPath {
 			name := cmp.Or(strings.Clone(path), "/")
 			x.znodes[name] = x.hash(data, acls[acl], int64(st.EphemeralOwner))
 		}
@@ -136,6 +136,3 @@ func (x *index) Auth(key string, value []byte) error {
 	}
 	return err
 }
-
-// configPath is the znode with the members of the ensemble.
-const configPath = "/zookeeper/config"

@@ -160,7 +160,7 @@ func (b sessionBuilder) AddSession(id proto.SessionID, timeout int32) error {
 
 // AddNode implements [storage.Builder].
 func (b sessionBuilder) AddNode(path string, data []byte, _ int64, st *proto.StatPersisted) error {
-	if path == "/zookeeper/config" {
+	if path == proto.ConfigPath {
 		b.r.addServers(data)
 	}
 	if cmp.Or(path, "/") == b.r.znodeScope.path {

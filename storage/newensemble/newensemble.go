@@ -36,9 +36,6 @@ const (
 	MaxRevision = 1 << 62
 )
 
-// configPath is the znode with the members of the ensemble.
-const configPath = "/zookeeper/config"
-
 // Keys is the key space that is attached to the old state. The zero value means that there is none.
 type Keys struct {
 	Store  *mvcc.Store
@@ -189,7 +186,7 @@ func (s *State) Sessions(yield func(proto.SessionID, int32) bool) {
 // connect to them.
 func (s *State) Nodes(yield func(string, []byte, int64, *proto.StatPersisted) bool) {
 	s.Image.Nodes(func(path string, data []byte, acl int64, st *proto.StatPersisted) bool {
-		if path == configPath {
+		if path == proto.ConfigPath {
 			data = []byte{}
 		}
 		return yield(path, data, acl, st)

@@ -154,7 +154,7 @@ func TestNewKeepsTheStateWithoutTheOldMembers(t *testing.T) {
 		nodes[path] = string(data)
 		return true
 	})
-	assert.Subset(t, nodes, map[string]string{configPath: ""})
+	assert.Subset(t, nodes, map[string]string{proto.ConfigPath: ""})
 	assert.True(t, must.Get(m.writeKeys(s))(t).Empty(), "ZooKeeper servers can still join")
 }
 

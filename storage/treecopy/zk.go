@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"zebu/internal/client"
+	"zebu/proto"
 )
 
 const (
@@ -98,5 +99,5 @@ func (z *zkStore) accepts(path string) bool {
 
 // isReserved reports whether a path is /zookeeper or below it.
 func isReserved(abs string) bool {
-	return abs == "/zookeeper" || strings.HasPrefix(abs, "/zookeeper/")
+	return abs == proto.SystemPath || strings.HasPrefix(abs, proto.SystemPath+"/")
 }

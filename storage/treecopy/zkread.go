@@ -93,6 +93,6 @@ func (z *zkStore) missingParents(ctx context.Context) (above []string, err error
 
 // hasQuotas reports whether the server is known to have quotas at or below the root.
 func (z *zkStore) hasQuotas(ctx context.Context) bool {
-	stat, err := z.syncedStat(ctx, join("/zookeeper/quota", z.root))
+	stat, err := z.syncedStat(ctx, join(proto.QuotaPath, z.root))
 	return err == nil && stat.NumChildren > 0
 }

@@ -9,9 +9,6 @@ import (
 	"zebu/zab"
 )
 
-// configPath is the znode to which each reconfiguration writes the new configuration.
-const configPath = "/zookeeper/config"
-
 // History is a member's applied state and its tail. Together they equal what a restart would read
 // from disk.
 type History struct {
@@ -89,7 +86,7 @@ func (m *Membership) PublishConfig(
 	if readOnly && m.proposed != nil {
 		return false
 	}
-	node := s.Tree.Lookup(configPath)
+	node := s.Tree.Lookup(proto.ConfigPath)
 	changed = node != nil && string(node.Data()) != m.committed.String()
 	s.SetConfig(m.committed, wall)
 	return changed
@@ -112,7 +109,7 @@ func (h History) configText() []byte {
 			return text
 		}
 	}
-	if node := h.State.Tree.Lookup(configPath); node != nil {
+	if node := h.State.Tree.Lookup(proto.ConfigPath); node != nil {
 		return node.Data()
 	}
 	return nil

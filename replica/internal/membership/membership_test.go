@@ -17,7 +17,7 @@ var z = proto.MakeZxid
 // reconfig returns the write that logs a configuration.
 func reconfig(c *quorum.Config) zab.Write {
 	hdr := proto.TxnHeader{Zxid: c.Version, Type: proto.OpReconfig}
-	set := proto.SetDataTxn{Path: configPath, Data: []byte(c.String())}
+	set := proto.SetDataTxn{Path: proto.ConfigPath, Data: []byte(c.String())}
 	txn := zab.Txn{Zxid: c.Version, Data: set.Append(hdr.Append(nil))}
 	return zab.Write{Kind: zab.AppendTxn, Txn: txn}
 }

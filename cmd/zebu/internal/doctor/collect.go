@@ -106,7 +106,7 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 		s.members, err = quorum.ParseConfig(string(text))
 	}
 	if err != nil && !errors.Is(err, proto.ErrNoNode) { // ZooKeeper 3.4 has none
-		s.failures["/zookeeper/config"] = err
+		s.failures[proto.ConfigPath] = err
 	}
 }
 

@@ -166,7 +166,7 @@ func (all *findings) checkCounters(n *node) {
 		all.add(fewSequenceNumbersLeft, "%s has used %d%% of its sequence numbers; %d are left",
 			n.path, created*100/math.MaxInt32, math.MaxInt32-created)
 	}
-	isConfig := n.path == "/zookeeper/config" // the server gives it the version -1
+	isConfig := n.path == proto.ConfigPath // the server gives it the version -1
 	if !isConfig && nearLimit(int64(uint32(n.stat.Version)), math.MaxInt32) {
 		all.add(fewVersionsLeft, "%s is at version %d", n.path, n.stat.Version)
 	}

@@ -16,7 +16,7 @@ import (
 // The ensemble's lock follows ZooKeeper's recipe: each run creates an ephemeral sequential node,
 // and the lowest number holds the lock. The name of a node also has the id of the run's server.
 const (
-	lockParent = "/zookeeper"
+	lockParent = proto.SystemPath
 	lockPrefix = "migrating-"
 )
 

@@ -19,8 +19,6 @@ import (
 	"zebu/server/configcheck"
 )
 
-const configNode = "/zookeeper/config"
-
 const (
 	// joinTimeout is how long a server may take to get the leader's state. A server that needs
 	// longer can be added while it runs.
@@ -97,7 +95,8 @@ func (m *member) checkMayAdd(ctx context.Context) error {
 		}
 		// A reconfiguration checks the quorum before the permission. This write needs the same
 		// permission, and then fails because of its version.
-		if _, err := c.Set(ctx, configNode, nil, math.MaxInt32); errors.Is(err, proto.ErrNoAuth) {
+		_, err = c.Set(ctx, proto.ConfigPath, nil, math.MaxInt32)
+		if errors.Is(err, proto.ErrNoAuth) {
 			return errors.New("admin permissions are required")
 		}
 		return nil

@@ -141,12 +141,12 @@ func (p *clientPorts) ensemble(ctx context.Context) (e recovery.Ensemble, err er
 }
 
 func readConfig(ctx context.Context, c *client.Client) (*quorum.Config, error) {
-	if err := c.Sync(ctx, configNode); err != nil {
+	if err := c.Sync(ctx, proto.ConfigPath); err != nil {
 		return nil, err
 	}
 	text, _, err := c.Config(ctx, false)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", configNode, err)
+		return nil, fmt.Errorf("read %s: %w", proto.ConfigPath, err)
 	}
 	return quorum.ParseConfig(string(text))
 }

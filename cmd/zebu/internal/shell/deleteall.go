@@ -21,7 +21,7 @@ func deleteAll(ctx context.Context, c *call) error {
 	if c.has("n") {
 		return c.walk(ctx, path, walkOptions{}, c.emitDryRun)
 	}
-	if c.zk.Root() == "" && (path == "/" || path == "/zookeeper") {
+	if c.zk.Root() == "" && (path == "/" || path == proto.SystemPath) {
 		return &hintedError{withPath(path, proto.ErrBadArguments),
 			"Servers do not delete / and /zookeeper. Nothing was deleted."}
 	}

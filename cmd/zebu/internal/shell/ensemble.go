@@ -41,7 +41,7 @@ var ensembleCommands = []command{
 func config(ctx context.Context, c *call) error {
 	data, s, err := c.zk.Config(ctx, c.has("w"))
 	if err != nil {
-		return withPath("/zookeeper/config", err)
+		return withPath(proto.ConfigPath, err)
 	}
 	text := string(data)
 	switch {

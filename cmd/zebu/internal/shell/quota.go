@@ -52,7 +52,7 @@ func quotaFlags(value string) []flag {
 // Quotas are stored in these nodes (docs/protocol/client.md#quotas). The paths do not depend on the
 // chroot.
 const (
-	quotaRoot  = "/zookeeper/quota"
+	quotaRoot  = proto.QuotaPath
 	limitsNode = "/zookeeper_limits"
 	statsNode  = "/zookeeper_stats"
 )
