@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"zebu/conf/javaopt"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/text/textfile"
 )
 
@@ -71,7 +72,7 @@ func (l *loader) readEnvFiles(o Options) {
 		}
 	}
 	switch {
-	case isSameDir(dir, o.Env(sourcedVariable)):
+	case vfs.SameFile(dir, o.Env(sourcedVariable)):
 		l.checkOtherFlags(o.Env, files, false)
 	case simple:
 		l.useVariables(shell.vars, files)
@@ -107,12 +108,6 @@ func (l *loader) warnOfDebianDefaults(dir string) {
 		src, _ := sourceIn(files, m[1])
 		l.warnIfLost(m[1], src)
 	}
-}
-
-func isSameDir(a, b string) bool {
-	x, errA := os.Stat(a)
-	y, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 // inheritedFrom returns the variables that a file can use. An unset one is known to be empty only

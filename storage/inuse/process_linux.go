@@ -11,6 +11,7 @@ import (
 
 	"zebu/conf"
 	"zebu/conf/javaopt"
+	"zebu/internal/sys/vfs"
 )
 
 // logPatterns match the logs of ZooKeeper and of etcd in a data directory.
@@ -90,7 +91,7 @@ func (p process) findWritten(files map[string]string) string {
 			continue
 		}
 		info, err := os.Lstat(link) // its permissions show how the file was opened
-		if err == nil && info.Mode()&0o200 != 0 && sameFile(link, path) {
+		if err == nil && info.Mode()&0o200 != 0 && vfs.SameFile(link, path) {
 			return path
 		}
 	}
@@ -99,7 +100,7 @@ func (p process) findWritten(files map[string]string) string {
 
 func (p process) isZooKeeperOn(dir string) bool {
 	return slices.ContainsFunc(p.zooKeeperDirs(), func(own string) bool {
-		return own != "" && sameFile(p.resolve(own+"/"+versionDir), filepath.Join(dir, versionDir))
+		return own != "" && vfs.SameFile(p.resolve(own+"/"+versionDir), filepath.Join(dir, versionDir))
 	})
 }
 
@@ -156,7 +157,7 @@ func zooKeepers() (all []ZooKeeper) {
 func findZooKeeper(file string) *ZooKeeper {
 	for _, zk := range zooKeepers() {
 		p := process(strconv.Itoa(zk.PID))
-		if len(zk.Args) == 1 && sameFile(p.resolve(zk.Args[0]), file) {
+		if len(zk.Args) == 1 && vfs.SameFile(p.resolve(zk.Args[0]), file) {
 			return &zk
 		}
 	}
@@ -187,10 +188,4 @@ func properties(options []string) (define []string) {
 func isMainClass(name string) bool {
 	return name == "org.apache.zookeeper.server.quorum.QuorumPeerMain" ||
 		name == "org.apache.zookeeper.server.ZooKeeperServerMain"
-}
-
-func sameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }

@@ -124,7 +124,7 @@ func (e *emptying) check() error {
 	e.snapDir = datadir.VersionDir(cfg.DataDir)
 	e.dirs = []string{e.snapDir}
 	logDir := datadir.VersionDir(cfg.DataLogDir)
-	if cfg.DataLogDir != "" && isPresent(logDir) && !isSameDir(logDir, e.snapDir) {
+	if cfg.DataLogDir != "" && isPresent(logDir) && !vfs.SameFile(logDir, e.snapDir) {
 		e.dirs = []string{logDir, e.snapDir}
 	}
 	for _, dir := range e.dirs {
@@ -142,12 +142,6 @@ func (e *emptying) checkConfigFiles() error {
 		}
 	}
 	return e.checkConfigLinks()
-}
-
-func isSameDir(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
 // Owner describes a file that belongs to the server's user. dir is dataDir or dataLogDir.

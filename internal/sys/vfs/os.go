@@ -188,3 +188,10 @@ func unlessModeIsFixed(err error) error {
 	}
 	return err
 }
+
+// SameFile reports whether two paths lead to the same existing file or directory.
+func SameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}

@@ -22,6 +22,7 @@ import (
 	"zebu/conf"
 	"zebu/conf/samehost"
 	"zebu/internal/security/certs"
+	"zebu/internal/sys/vfs"
 	"zebu/server/configcheck"
 )
 
@@ -113,7 +114,7 @@ func serverArguments(proc fs.FS, usual string) (all []string) {
 		trusted := isTrustedProcess(proc, pid)
 		for _, arg := range args {
 			arg = filepath.Clean(strings.TrimPrefix(arg, "--config="))
-			if trusted || (arg != usual && !isSameFile(arg, usual)) {
+			if trusted || (arg != usual && !vfs.SameFile(arg, usual)) {
 				all = append(all, arg)
 			}
 		}
@@ -148,12 +149,6 @@ func isTrusted(uid int) bool {
 	}
 	u, err := user.LookupId(fmt.Sprint(uid))
 	return err == nil && slices.Contains([]string{"zebu", "zookeeper", "kafka"}, u.Username)
-}
-
-func isSameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
 func isConfigName(arg string) bool {

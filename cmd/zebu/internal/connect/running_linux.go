@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"github.com/prometheus/procfs"
+
+	"zebu/internal/sys/vfs"
 )
 
 // runningFile returns the zoo.cfg of the only server that runs, if that is another file than usual.
@@ -31,7 +33,7 @@ func runningFile(proc, usual string) string {
 			continue
 		}
 		file, isKnown := resolveFor(fmt.Sprint(proc, "/", p.PID), configArgument(args))
-		if !isKnown || isSameFile(file, usual) {
+		if !isKnown || vfs.SameFile(file, usual) {
 			return ""
 		}
 		if file != "" {
@@ -78,7 +80,7 @@ func resolveFor(processDir, path string) (_ string, isKnown bool) {
 	path = filepath.Join(dir, name)
 	seen := processDir + "/root" + path
 	_, err = os.Stat(seen) // only root and the user of the process may look there
-	if errors.Is(err, fs.ErrPermission) || isSameFile(seen, path) {
+	if errors.Is(err, fs.ErrPermission) || vfs.SameFile(seen, path) {
 		return path, true
 	}
 	return "", true

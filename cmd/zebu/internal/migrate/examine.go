@@ -114,7 +114,7 @@ func isOnlyForJava(define string) bool {
 // sees reports whether a path means the same file for the process as for this command.
 func (p *process) sees(path string) bool {
 	target, err := filepath.EvalSymlinks(path)
-	return err == nil && isSameFile(target, p.root+target)
+	return err == nil && vfs.SameFile(target, p.root+target)
 }
 
 // clockSlack covers that Linux gives the time of its boot in whole seconds.

@@ -18,6 +18,7 @@ import (
 	"zebu/cmd/zebu/internal/doctor"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
+	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/storage/inuse"
 )
@@ -103,7 +104,7 @@ func (l linux) inspect(zk inuse.ZooKeeper) (*process, error) {
 		started:       started,
 		ports:         ports,
 		unit:          unitOf(proc),
-		hasOwnNetwork: !isSameFile(dir+"/ns/net", "/proc/self/ns/net"),
+		hasOwnNetwork: !vfs.SameFile(dir+"/ns/net", "/proc/self/ns/net"),
 	}
 	if len(zk.Args) == 1 {
 		p.config = resolve(workDir, zk.Args[0])
@@ -155,7 +156,7 @@ func resolve(workDir, path string) string {
 	if !filepath.IsAbs(path) {
 		path = workDir + "/" + path
 	}
-	if clean := filepath.Clean(path); isSameFile(clean, path) {
+	if clean := filepath.Clean(path); vfs.SameFile(clean, path) {
 		return clean
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {

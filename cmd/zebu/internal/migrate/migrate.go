@@ -156,7 +156,7 @@ func (j *job) chooseServer(saved []*plan, running []*process) (string, error) {
 	}
 	slices.Sort(configs)
 	configs = slices.DeleteFunc(slices.Compact(configs), func(config string) bool {
-		return j.Config != "" && !isSameFile(config, j.Config)
+		return j.Config != "" && !vfs.SameFile(config, j.Config)
 	})
 	switch {
 	case len(configs) == 1:

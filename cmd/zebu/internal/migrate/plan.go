@@ -117,7 +117,7 @@ func (p *plan) load() (*conf.Config, error) {
 	jaasFile := jaas.PathOf(c.Auth.JAASFile)
 	for _, path := range []string{c.DataDir, c.DataLogDir, c.Quorum.DynamicFile, jaasFile} {
 		isRelative := path != "" && !filepath.IsAbs(path) && exists(filepath.Join(p.WorkDir, path))
-		if isRelative && !isSameFile(".", p.WorkDir) {
+		if isRelative && !vfs.SameFile(".", p.WorkDir) {
 			return nil, fmt.Errorf("%s has the relative path %s: run the command in the "+
 				"server's working directory, %s", p.Config, path, p.WorkDir)
 		}
@@ -198,10 +198,4 @@ func removeFile(path string) error {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-func isSameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }

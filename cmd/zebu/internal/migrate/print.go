@@ -13,6 +13,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/text/terminal"
 	"zebu/internal/text/ui"
 )
@@ -173,7 +174,7 @@ func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 		fmt.Sprintf("zebu is serving as %s. To roll back, run 'zebu migrate --undo'.",
 			m.own().Role),
 		p.unitAdvice())
-	if !isSameFile(connect.LocalFile(), p.Config) {
+	if !vfs.SameFile(connect.LocalFile(), p.Config) {
 		text += lines("zebu's commands need " + shellLine("--config", p.Config) + ".")
 	}
 	isSilent := func(s statusreport.Server) bool { return !serves(&s) }
