@@ -93,3 +93,24 @@ func (s Set) String() string {
 	}
 	return b.String()
 }
+
+// FormatIDs returns the ids separated by spaces.
+func FormatIDs(ids ...proto.ServerID) string {
+	words := make([]string, len(ids))
+	for i, id := range ids {
+		words[i] = strconv.FormatInt(int64(id), 10)
+	}
+	return strings.Join(words, " ")
+}
+
+// ParseIDs reads the format of [FormatIDs]. The result is empty if the text has another format.
+func ParseIDs(text string) (ids Set) {
+	for word := range strings.FieldsSeq(text) {
+		id, err := strconv.ParseInt(word, 10, 64)
+		if err != nil {
+			return Set{}
+		}
+		ids.Add(proto.ServerID(id))
+	}
+	return ids
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica"
 	"zebu/storage"
 )
@@ -38,7 +39,7 @@ func electWithEmptySnapshots(t *testing.T, servers string, gap proto.Millis, hea
 		last := proto.MakeZxid(2, 0)
 		if servers[o.ID-1] == 'H' {
 			last = proto.MakeZxid(1, 2)
-			o.disk.VotingRecord.LastVoters = replica.FormatIDs(o.Committed.Voters().IDs()...)
+			o.disk.VotingRecord.LastVoters = quorum.FormatIDs(o.Committed.Voters().IDs()...)
 		}
 		o.load = func(r *replica.Replica) { loadEmptyTree(t, r, last) }
 	})

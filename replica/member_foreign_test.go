@@ -8,6 +8,7 @@ import (
 
 	"zebu/election"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/replica"
 )
 
@@ -58,7 +59,7 @@ func TestMemberRemembersLimitedNumberOfForeignServers(t *testing.T) {
 	for id := range proto.ServerID(258) {
 		n.recvForeignVote(id + 10)
 	}
-	assert.Equal(t, 256, replica.ParseIDs(n.Exclusions().Foreign).Len(), "strangers")
+	assert.Equal(t, 256, quorum.ParseIDs(n.Exclusions().Foreign).Len(), "strangers")
 	e.pass(1000)
 	n.notifications = nil
 	n.recvForeignVote(10)
@@ -78,7 +79,7 @@ func TestMemberIgnoresHeartbeatsOfForeignServers(t *testing.T) {
 
 func TestMemberReadsNoVotersFromDamagedList(t *testing.T) {
 	for text, want := range map[string]string{"3 1 2": "1 2 3", "1 x 2": "", "1,2": "", "": ""} {
-		assert.Equal(t, want, replica.FormatIDs(replica.ParseIDs(text).IDs()...), "ids in "+text)
+		assert.Equal(t, want, quorum.FormatIDs(quorum.ParseIDs(text).IDs()...), "ids in "+text)
 	}
 }
 

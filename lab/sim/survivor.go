@@ -205,7 +205,7 @@ func (h *Host) writeFirstState(state *newensemble.State, voters []proto.ServerID
 	if err := h.open(h.disk); err != nil {
 		return err
 	}
-	z, self := state.Zxid(), replica.VotingRecord{LastVoters: replica.FormatIDs(voters...)}
+	z, self := state.Zxid(), replica.VotingRecord{LastVoters: quorum.FormatIDs(voters...)}
 	_, err := h.store.WriteSnapshot(state)
 	err = errors.Join(err, h.store.SetAcceptedEpoch(z.Epoch()), h.store.SetCurrentEpoch(z.Epoch()),
 		voting.Save(h.store, self))

@@ -28,8 +28,8 @@ import (
 	"zebu/internal/monitor/journal"
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/quorum/recovery"
-	"zebu/replica"
 	"zebu/storage"
 	"zebu/storage/datadir"
 	"zebu/storage/filenames"
@@ -213,7 +213,7 @@ func (j *job) isDone() (bool, error) {
 	q := &j.cfg.Quorum
 	v, err := voting.Load(j.store, q.ServerID, 0)
 	reconfigured := v.LastVoters == "" && q.Config.Version > 0
-	return j.cfg.IsAlone() && (v.LastVoters == replica.FormatIDs(q.ServerID) || reconfigured), err
+	return j.cfg.IsAlone() && (v.LastVoters == quorum.FormatIDs(q.ServerID) || reconfigured), err
 }
 
 // begin does steps 1 and 2.

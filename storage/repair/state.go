@@ -18,6 +18,7 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/quorum/recovery"
 	"zebu/replica"
 	"zebu/storage"
@@ -252,7 +253,7 @@ func (j *job) writeMembership(cfg *conf.Config) error {
 	if err != nil {
 		return err
 	}
-	err = voting.Save(store, replica.VotingRecord{LastVoters: replica.FormatIDs(voters...)})
+	err = voting.Save(store, replica.VotingRecord{LastVoters: quorum.FormatIDs(voters...)})
 	return errors.Join(err, store.Close())
 }
 

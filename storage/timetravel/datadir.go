@@ -17,7 +17,6 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/replica"
 	"zebu/storage"
 	"zebu/storage/filenames"
 )
@@ -193,7 +192,7 @@ func (s *logScan) skipsSnapshot(before proto.Zxid) bool {
 func (d *dataDir) servers() (all quorum.Set) {
 	for _, path := range []string{filepath.Join(d.path, filenames.Voters), filepath.Join(d.path, "../myid")} {
 		if text, err := os.ReadFile(path); err == nil {
-			all = all.Union(replica.ParseIDs(strings.TrimSpace(string(text))))
+			all = all.Union(quorum.ParseIDs(strings.TrimSpace(string(text))))
 		}
 	}
 	return all

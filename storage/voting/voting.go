@@ -27,9 +27,7 @@ const fileName = filenames.Voters
 // second line. Release 0.5.0 reads both lines as one set of voters.
 const (
 	awaitsHistory = "unknown: this server was empty, and waits for a leader's state"
-	takesOver     = "takes over from a leader without keys"
 	standalone    = "standalone"
-	noCommit      = "no commit in epoch " // and its number
 	outside       = "stays outside with the data of epoch %d"
 )
 
@@ -70,7 +68,7 @@ func OtherVoters(store *storage.Store) (string, error) {
 			return rule.String(), err
 		}
 	}
-	if voters := replica.ParseIDs(v.LastVoters); voters.Len() > 1 {
+	if voters := quorum.ParseIDs(v.LastVoters); voters.Len() > 1 {
 		return voters.String(), err
 	}
 	return "", err
@@ -109,10 +107,10 @@ func loadVoters(
 		// The file is out of date if the server has entered an epoch since.
 		current, err := store.CurrentEpoch()
 		return replica.VotingRecord{AwaitsHistory: err != nil || current == 0}, nil
-	case strings.HasPrefix(line, noCommit), line == takesOver:
+	case replica.VotingRecord{LastVoters: line}.HasMarker():
 		return replica.VotingRecord{LastVoters: line}, nil
 	case line == standalone, line == "" && last > 0 && !wasMember(store):
-		return replica.VotingRecord{LastVoters: replica.FormatIDs(id)}, nil
+		return replica.VotingRecord{LastVoters: quorum.FormatIDs(id)}, nil
 	case line == "":
 		dir, _ := store.Dirs()
 		names, err := store.FS().ReadDir(dir)
@@ -122,7 +120,7 @@ func loadVoters(
 	return replica.VotingRecord{LastVoters: validIDs(voters), Holders: validIDs(holders)}, nil
 }
 
-func validIDs(line string) string { return replica.FormatIDs(replica.ParseIDs(line).IDs()...) }
+func validIDs(line string) string { return quorum.FormatIDs(quorum.ParseIDs(line).IDs()...) }
 
 // Save stores the state of a member durably.
 func Save(store *storage.Store, v replica.VotingRecord) error {

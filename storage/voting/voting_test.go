@@ -37,7 +37,8 @@ func newStore(
 func TestRecordAfterRestart(t *testing.T) {
 	type v = replica.VotingRecord
 	voters, holders := v{LastVoters: "1 2 3"}, v{LastVoters: "1 2", Holders: "1 2 4"}
-	noCommits, takeOver := v{LastVoters: noCommit + "2"}, v{LastVoters: takesOver}
+	noCommits := v{LastVoters: "no commit in epoch 2"}
+	takeOver := v{LastVoters: "takes over from a leader without keys"}
 	waits, outside := v{AwaitsHistory: true}, v{OutsideIn: 2}
 	for name, tt := range map[string]struct {
 		saved, want v

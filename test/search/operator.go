@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/quorum/recovery"
 	"zebu/replica"
 	"zebu/storage"
@@ -155,7 +156,7 @@ func (w *world) recoverDisk(s *state, n node, a recovery.Action) error {
 	err = storage.EncodeSnapshot(&b, first)
 	next.snapshot = snapshot{zxid: first.Zxid(), data: b.Bytes(), writes: old.writes()}
 	next.accepted, next.current = first.Zxid().Epoch(), first.Zxid().Epoch()
-	next.voting.LastVoters = replica.FormatIDs(next.committed.decode().Voters().IDs()...)
+	next.voting.LastVoters = quorum.FormatIDs(next.committed.decode().Voters().IDs()...)
 	w.setDisk(s, n, next)
 	return err
 }

@@ -39,7 +39,7 @@ func TestDamagedMemberReportsThatItHasDiverged(t *testing.T) {
 func TestDamagedMemberNeverVotes(t *testing.T) {
 	for _, ids := range [][]proto.ServerID{{1, 2}, {1, 2, 3, 4}} {
 		half := ids[:len(ids)/2]
-		for _, holders := range []string{"", FormatIDs(half...)} {
+		for _, holders := range []string{"", quorum.FormatIDs(half...)} {
 			f := Facts{Looking: true, Committed: parttest.Config(t, 1, ids...)}
 			v := New(Options{ID: ids[len(ids)-1], Damaged: true})
 			for _, id := range half {

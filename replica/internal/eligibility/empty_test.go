@@ -13,7 +13,7 @@ import (
 
 func intactReport(id proto.ServerID, c *quorum.Config) proto.Notification {
 	n := proto.Notification{Leader: id, Zxid: basisZxid, PeerEpoch: basisZxid.Epoch()}
-	n.History = proto.SenderHistory{Exists: true, Voters: FormatIDs(c.Voters().IDs()...)}
+	n.History = proto.SenderHistory{Exists: true, Voters: quorum.FormatIDs(c.Voters().IDs()...)}
 	n.Recovery.Standing = "intact"
 	return n
 }
@@ -70,7 +70,7 @@ func TestOnlyANewServerVotesForAnIntactHalf(t *testing.T) {
 				"a former voter votes after %v in %v", senders, c)
 			for holders := 1; holders < all && len(c.Members) > 2; holders++ {
 				require.Equal(t, isNeeded && holders&^heard == 0,
-					votesAfter(c, senders, FormatIDs(setOf(holders).IDs()...), nil),
+					votesAfter(c, senders, quorum.FormatIDs(setOf(holders).IDs()...), nil),
 					"votes after %v with the holders %v in %v", senders, setOf(holders), c)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"zebu/internal/monitor/journal"
 	"zebu/proto"
-	"zebu/replica"
+	"zebu/quorum"
 )
 
 // cannotJoin is a key in env.Problems. It sorts after those of more specific problems.
@@ -42,7 +42,7 @@ func (s *Set) describeUnheardVoters() string {
 	if s.peerPort != nil {
 		port, addrs = "peer", quorumAddrs
 	}
-	config, refused := s.member.Config(), replica.ParseIDs(s.member.Exclusions().Foreign)
+	config, refused := s.member.Config(), quorum.ParseIDs(s.member.Exclusions().Foreign)
 	for _, id := range config.Voters().IDs() {
 		if s.member.IsUnresponsive(id) && !refused.Has(id) {
 			servers = append(servers, fmt.Sprintf("server %s (%v)",

@@ -97,7 +97,7 @@ var Bugs = []Bug{
 		never("zab/learner.go", `case «l.o.Refetch»: last`)),
 	bug("WipedVoterElectsHalf", "a wiped voter elects an intact half, which may be stale",
 		instead("replica/internal/eligibility/empty.go",
-			`cmp.Or(n.Recovery.Holders, n.History.Voters)`, `FormatIDs(from)`)),
+			`cmp.Or(n.Recovery.Holders, n.History.Voters)`, `quorum.FormatIDs(from)`)),
 	bug("NewServerElectsLaggard", "a new server votes although a wipe has left no intact quorum",
 		never(decideRules, `case «b.mayLackCommit()»:`)),
 	bug("LeadersVotersForgotten", "a follower takes its own server lines for its leader's",

@@ -16,8 +16,8 @@ import (
 	"zebu/internal/text/terminal"
 	"zebu/internal/text/ui"
 	"zebu/proto"
+	"zebu/quorum"
 	"zebu/quorum/recovery"
-	"zebu/replica"
 	"zebu/server/configcheck"
 	"zebu/server/etcdmember"
 	"zebu/storage/backup"
@@ -181,7 +181,7 @@ func printLoss(out *Output, r *repair.Report, hasPeers bool) {
 	}
 	if len(r.Removed) > 0 {
 		out.printf("These servers are removed from the configuration: %s.\n",
-			replica.FormatIDs(r.Removed...))
+			quorum.FormatIDs(r.Removed...))
 	}
 	switch {
 	case !r.AcceptedLoss:
