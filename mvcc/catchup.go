@@ -295,7 +295,7 @@ func (c *CatchUp) admit(b *backlog, e *mvccpb.Event, s *Store) (size int, ok boo
 	excess, hasBegun := c.prevBytes-maxRoundBytes, rev == b.reading
 	switch {
 	case rev <= s.meta.Scheduled && !createsKey(e) && (hasBegun || !b.isStart):
-		b.reason = reasonCompacted
+		b.reason = ReasonCompacted
 	case size == 0:
 		return 0, true
 	case hasBegun && excess > s.maxResponse:

@@ -27,7 +27,7 @@ const (
 // Reasons for cancelling a watch with prev_kv.
 const (
 	reasonTooLarge  = "zebu: the previous values of the next revision do not fit into memory"
-	reasonCompacted = "zebu: the previous values of the next revision have been compacted"
+	ReasonCompacted = "zebu: the previous values of the next revision have been compacted"
 )
 
 // WatchResponse is a message to a stream. The responses to a stream must be sent in the order in

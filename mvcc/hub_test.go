@@ -196,7 +196,7 @@ func (m *watchModel) receive(out []WatchResponse) {
 		switch {
 		case w == nil || w.ended:
 			m.t.Fatalf("for no watch: %+v", d)
-		case d.Canceled && d.Reason == reasonCompacted:
+		case d.Canceled && d.Reason == ReasonCompacted:
 			m.seen["canceled without previous values"]++
 			require.True(m.t, w.request.PrevKv)
 			missed := m.expected(w, m.store.Compacted())

@@ -26,8 +26,8 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
-	"zebu/storage"
 	"zebu/storage/datadir"
+	"zebu/storage/filenames"
 	"zebu/test/harness/level"
 	"zebu/test/harness/memnet"
 	"zebu/test/harness/wait"
@@ -389,7 +389,7 @@ func awaitVerification(t *testing.T, s *busyServer) {
 
 // The goroutine that measures the space also notices when diverged files have come or gone.
 func awaitSpaceCheck(t *testing.T, s *busyServer) {
-	kept := s.file(storage.DivergedPrefix + "log.1")
+	kept := s.file(filenames.Diverged + "log.1")
 	isNew := os.Remove(kept) != nil
 	if isNew {
 		require.NoError(t, os.WriteFile(kept, nil, 0o600))

@@ -26,10 +26,6 @@ import (
 //  3. [Store.SetCurrentEpoch] removes the file. The server calls it when the leader's history is
 //     durable.
 
-// DivergedPrefix takes the place of "damaged." after [Store.SetDiverged]. These files may have
-// acknowledged writes that no other server has, so no purge removes them.
-const DivergedPrefix = filenames.Diverged
-
 const divergedReason = "it differed from that of other members, and was being replaced"
 
 // SetDiverged makes the next replacement keep the files of a history that differs from that of
@@ -50,7 +46,7 @@ func (s *Store) SetDiverged() error {
 // prefixFor returns the prefix for the files of a history that is incomplete for a reason.
 func prefixFor(reason string) string {
 	if reason == divergedReason {
-		return DivergedPrefix
+		return filenames.Diverged
 	}
 	return filenames.Damaged
 }
@@ -148,7 +144,7 @@ func (s *Store) renameCorrupt(prefix string) error {
 	if err != nil {
 		return err
 	}
-	if prefix == DivergedPrefix { // a truncation may have come before the comparison
+	if prefix == filenames.Diverged { // a truncation may have come before the comparison
 		replaced, err := s.replacedFiles()
 		if err != nil {
 			return err

@@ -9,20 +9,12 @@ import (
 	"zebu/storage/filenames"
 )
 
-// Names in the directories of a store.
-const (
-	// RecoveringName is a directory that exists while zebu recover replaces the other files.
-	RecoveringName = filenames.Recovering
-	// LockName is the file that an open store has locked.
-	LockName = filenames.Lock
-)
-
 // ErrRecovering reports that the files are a mixture of those before and after a recovery.
 var ErrRecovering = errors.New("a recovery was interrupted: run that command again, which was " +
 	"'zebu recover', 'zebu rejoin' or 'zebu restore --replace'")
 
 func (s *Store) checkNotRecovering() error {
-	dir := filepath.Join(s.snapDir, RecoveringName)
+	dir := filepath.Join(s.snapDir, filenames.Recovering)
 	_, err := s.opt.FS.Stat(dir)
 	if s.opt.Recovering || errors.Is(err, fs.ErrNotExist) {
 		return nil

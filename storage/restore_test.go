@@ -15,6 +15,7 @@ import (
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/storage/filenames"
 )
 
 func dataPath(opt Options, name string) string { return filepath.Join(opt.DataDir, versionDir, name) }
@@ -583,7 +584,7 @@ func TestEndReplace(t *testing.T) {
 	require.NoError(t, err)
 	var names []string
 	for _, e := range entries {
-		if e.Name() != LockName {
+		if e.Name() != filenames.Lock {
 			names = append(names, e.Name())
 		}
 	}

@@ -5,13 +5,11 @@ import (
 	"zebu/znode"
 )
 
-// Restored is the first state of a new ensemble. It is valid until its [State] is closed.
-type Restored = newensemble.State
-
 // Restore returns the state with a zxid and a revision that no client has seen. With endSessions,
 // it has no sessions, ephemeral nodes and leases. A member that was restored with other arguments
 // gets another origin, and so is refused like an old one. Only Close may be called on s afterwards.
-func (s *State) Restore(seen Seen, endSessions, standalone bool) (*Restored, error) {
+// The result is the first state of a new ensemble, and is valid until then.
+func (s *State) Restore(seen Seen, endSessions, standalone bool) (*newensemble.State, error) {
 	if endSessions {
 		s.removeEphemerals()
 	}

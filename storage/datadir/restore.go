@@ -13,8 +13,8 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/storage"
-	"zebu/storage/backup"
 	"zebu/storage/historyend"
+	"zebu/storage/newensemble"
 	"zebu/storage/replicastore"
 )
 
@@ -23,7 +23,7 @@ func CheckUnused(cfg *conf.Config) error { return checkUnused(cfg, cfg.DataDir) 
 
 // WriteRestored creates the data directory of cfg with a state from a backup. No server may have
 // used the directory.
-func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (err error) {
+func WriteRestored(ctx context.Context, cfg *conf.Config, r *newensemble.State) (err error) {
 	if err := CheckUnused(cfg); err != nil {
 		return err
 	}
@@ -52,7 +52,9 @@ func WriteRestored(ctx context.Context, cfg *conf.Config, r *backup.Restored) (e
 var intSize = strconv.IntSize
 
 // WriteRestoredTo writes the version-2 that the server of cfg needs into the empty directory dir.
-func WriteRestoredTo(ctx context.Context, cfg *conf.Config, r *backup.Restored, dir string) error {
+func WriteRestoredTo(
+	ctx context.Context, cfg *conf.Config, r *newensemble.State, dir string,
+) error {
 	own := *cfg
 	own.DataDir, own.DataLogDir = dir, dir
 	if err := writeRestoredTree(&own, r); err != nil {
@@ -88,7 +90,7 @@ func moveIntoPlace(fsys vfs.FS, cfg *conf.Config, tmp, dir string) error {
 	return vfs.OS.SyncDir(dir)
 }
 
-func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
+func writeRestoredTree(cfg *conf.Config, r *newensemble.State) error {
 	opt := CommandOptions(cfg, zap.NewNop())
 	opt.NoSync, opt.AutoCreateDir, opt.IsNew = false, true, true
 	store, err := storage.Open(opt)
@@ -102,7 +104,7 @@ func writeRestoredTree(cfg *conf.Config, r *backup.Restored) error {
 	return errors.Join(err, store.Close())
 }
 
-func writeRestoredKeys(ctx context.Context, cfg *conf.Config, r *backup.Restored) error {
+func writeRestoredKeys(ctx context.Context, cfg *conf.Config, r *newensemble.State) error {
 	keys := replicastore.BadgerKeys(cfg.DataDir, mvcc.Options{}, zap.NewNop())
 	p, err := keys.Create(r.Zxid(), func(s replicastore.Storage) error {
 		return r.WriteEtcd(func(b *mvcc.Batch) error { return errors.Join(ctx.Err(), s.Commit(b)) })

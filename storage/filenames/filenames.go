@@ -67,15 +67,16 @@ const (
 
 // The files that exist only while a server or a command works.
 const (
-	Lock       = "zebu.lock"
+	Lock       = "zebu.lock" // an open store has locked it
 	Temporary  = "tmp."
 	Replacing  = "replacing."
 	Incomplete = "incomplete"
-	Recovering = "recovering"
+	Recovering = "recovering" // a directory, while zebu recover replaces the other files
 	RaftIndex  = "raftIndex"
 )
 
-// The prefixes of what is kept for the operator.
+// The prefixes of what is kept for the operator. Diverged takes the place of Damaged for files that
+// may have acknowledged writes that no other server has, so no purge removes them.
 const (
 	Replaced       = "replaced."
 	Damaged        = "damaged."

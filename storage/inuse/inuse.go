@@ -18,7 +18,6 @@ import (
 	"slices"
 
 	"zebu/internal/sys/vfs"
-	"zebu/storage"
 	"zebu/storage/filenames"
 )
 
@@ -41,7 +40,7 @@ func Check(dirs ...string) error {
 // CheckLocks is the part of [Check] that finds zebu. Its error wraps [vfs.ErrLocked].
 func CheckLocks(dirs ...string) error {
 	for _, dir := range dirs {
-		if err := CheckLock(filepath.Join(dir, versionDir, storage.LockName)); err != nil {
+		if err := CheckLock(filepath.Join(dir, versionDir, filenames.Lock)); err != nil {
 			return err
 		}
 	}

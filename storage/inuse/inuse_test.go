@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/internal/sys/vfs"
-	"zebu/storage"
+	"zebu/storage/filenames"
 	"zebu/test/harness/must"
 )
 
@@ -18,7 +18,7 @@ func TestLockOfAnyDirectoryIsFound(t *testing.T) {
 	for _, dir := range []string{free, used} {
 		require.NoError(t, os.Mkdir(filepath.Join(dir, versionDir), 0o700))
 	}
-	lock := must.Get(vfs.OS.Lock(filepath.Join(used, versionDir, storage.LockName)))(t)
+	lock := must.Get(vfs.OS.Lock(filepath.Join(used, versionDir, filenames.Lock)))(t)
 	assert.ErrorIs(t, Check(free, used), vfs.ErrLocked)
 	require.NoError(t, lock.Close())
 	for range 2 { // the check leaves no lock behind

@@ -12,6 +12,7 @@ import (
 	"zebu/conf"
 	"zebu/conf/javaopt"
 	"zebu/internal/sys/vfs"
+	"zebu/storage/filenames"
 )
 
 // logPatterns match the logs of ZooKeeper and of etcd in a data directory.
@@ -100,7 +101,7 @@ func (p process) findWritten(files map[string]string) string {
 
 func (p process) isZooKeeperOn(dir string) bool {
 	return slices.ContainsFunc(p.zooKeeperDirs(), func(own string) bool {
-		return own != "" && vfs.SameFile(p.resolve(own+"/"+versionDir), filepath.Join(dir, versionDir))
+		return own != "" && vfs.SameFile(p.resolve(own+"/"+versionDir), filenames.Dir(dir))
 	})
 }
 

@@ -115,7 +115,7 @@ func TestNoLossIsAcceptedOnAnObserverOrAnEmptyServer(t *testing.T) {
 	store, _, err := m.start()
 	require.NoError(t, errors.Join(err, store.Close()))
 	_, err = Recover(t.Context(), m.config(), Options{AcceptLoss: true})
-	assert.ErrorIs(t, err, ErrNoData)
+	assert.ErrorIs(t, err, recovery.ErrNoData)
 }
 
 // A standalone server has no epoch files either. Clients hang if the zxid goes back.
@@ -152,10 +152,10 @@ func TestLossIsAcceptedIfAllVotersAreEmpty(t *testing.T) {
 	second := recovery.Report{ID: 2, Standing: recovery.Empty}
 	third := recovery.Report{ID: 3, Standing: recovery.Empty}
 	damaged := recovery.Report{ID: 3, Standing: recovery.Damaged, Has: proto.Position{Zxid: oldZxid}}
-	assert.ErrorIs(t, accept(second), ErrNoData, "a voter is silent")
-	assert.ErrorIs(t, accept(second, recovery.Report{ID: 3}), ErrNoData, "a voter does not say what it has")
-	assert.ErrorIs(t, accept(second, damaged), ErrNoData, "a voter has damaged data")
-	assert.ErrorIs(t, accept(second, third, recovery.Report{ID: 4}), ErrNoData, "an observer has data")
+	assert.ErrorIs(t, accept(second), recovery.ErrNoData, "a voter is silent")
+	assert.ErrorIs(t, accept(second, recovery.Report{ID: 3}), recovery.ErrNoData, "a voter does not say what it has")
+	assert.ErrorIs(t, accept(second, damaged), recovery.ErrNoData, "a voter has damaged data")
+	assert.ErrorIs(t, accept(second, third, recovery.Report{ID: 4}), recovery.ErrNoData, "an observer has data")
 	assert.NoError(t, accept(second, third))
 }
 

@@ -104,7 +104,7 @@ func keptDirs(dirs []string, name string) (kept []string) {
 
 // IsInterrupted reports whether a command has begun to move files, and has not ended.
 func IsInterrupted(cfg *conf.Config) bool {
-	return isPresent(filepath.Join(datadir.VersionDir(cfg.DataDir), storage.RecoveringName))
+	return isPresent(filepath.Join(datadir.VersionDir(cfg.DataDir), filenames.Recovering))
 }
 
 func isPresent(path string) bool {
@@ -128,7 +128,7 @@ func (e *emptying) check() error {
 		e.dirs = []string{logDir, e.snapDir}
 	}
 	for _, dir := range e.dirs {
-		if err := vfs.CheckDir(filepath.Join(dir, storage.RecoveringName, oldName)); err != nil {
+		if err := vfs.CheckDir(filepath.Join(dir, filenames.Recovering, oldName)); err != nil {
 			return err
 		}
 	}
@@ -194,7 +194,7 @@ func lockDir(dir string) (io.Closer, error) {
 	if err := makeDir(dir, owner); err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, storage.LockName)
+	path := filepath.Join(dir, filenames.Lock)
 	lock, err := vfs.Guarded.Lock(path)
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
@@ -226,7 +226,7 @@ func (e *emptying) dirsToEmpty(keepsConfig bool) (used []string, err error) {
 		}
 		onlyRecord := slices.Equal(names, []string{filenames.Voters})
 		hasHistory := len(names) > 0 && !onlyRecord
-		isResumed := isPresent(filepath.Join(dir, storage.RecoveringName))
+		isResumed := isPresent(filepath.Join(dir, filenames.Recovering))
 		keepsServerOff := dir == e.snapDir && (keepsConfig || len(used) > 0)
 		if hasHistory || isResumed || keepsServerOff {
 			used = append(used, dir)
@@ -264,7 +264,7 @@ func (e *emptying) run(dirs []string, name string, fill func() error) (err error
 		return err
 	}
 	for _, dir := range dirs {
-		err := e.rename(filepath.Join(dir, storage.RecoveringName), filepath.Join(dir, name))
+		err := e.rename(filepath.Join(dir, filenames.Recovering), filepath.Join(dir, name))
 		if err != nil {
 			return err
 		}
@@ -293,7 +293,7 @@ func (e *emptying) moveAway(dir string) error {
 	if err != nil {
 		return err
 	}
-	to := filepath.Join(dir, storage.RecoveringName, oldName)
+	to := filepath.Join(dir, filenames.Recovering, oldName)
 	if err := errors.Join(makeDir(filepath.Dir(to), owner), makeDir(to, owner)); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/storage"
+	"zebu/storage/filenames"
 	"zebu/storage/voting"
 	"zebu/test/harness/must"
 )
@@ -102,7 +103,7 @@ func TestEmptyRefusesLinks(t *testing.T) {
 	}
 	const user = 4711
 	m, private := newMember(t, false), t.TempDir()
-	link := m.dir + "/data/version-2/" + storage.RecoveringName
+	link := m.dir + "/data/version-2/" + filenames.Recovering
 	require.NoError(t, os.Symlink(private, link))
 	require.NoError(t, errors.Join(os.Lchown(link, user, user), os.Chown(filepath.Dir(link), user, user)))
 	_, err := Empty(m.config(), EmptyOptions{})

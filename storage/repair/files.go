@@ -12,7 +12,6 @@ import (
 
 	"zebu/internal/sys/secondcopy"
 	"zebu/internal/sys/vfs"
-	"zebu/storage"
 	"zebu/storage/datadir"
 	"zebu/storage/filenames"
 )
@@ -23,7 +22,7 @@ const (
 	keptPrefix = filenames.BeforeRecovery
 )
 
-// Names in the directory [storage.RecoveringName].
+// Names in the directory [filenames.Recovering].
 const (
 	reportName = "recovery.json"
 	oldName    = filenames.Version
@@ -34,7 +33,7 @@ const (
 
 const dirMode = 0o750
 
-func (j *job) recovering() string { return filepath.Join(j.snapDir, storage.RecoveringName) }
+func (j *job) recovering() string { return filepath.Join(j.snapDir, filenames.Recovering) }
 
 func keptDir(dir string, r *Report) string {
 	return filepath.Join(dir, keptPrefix+strconv.FormatInt(int64(r.NewZxid.Epoch()), 10))
@@ -43,7 +42,7 @@ func keptDir(dir string, r *Report) string {
 // serverFiles returns the names of the server's own files in a version-2.
 func serverFiles(dir string) ([]string, error) {
 	names, err := vfs.OS.ReadDir(dir)
-	others := []string{storage.LockName, storage.RecoveringName, workName, "lost+found"}
+	others := []string{filenames.Lock, filenames.Recovering, workName, "lost+found"}
 	return slices.DeleteFunc(names, func(name string) bool {
 		return slices.Contains(others, name) || strings.HasPrefix(name, keptPrefix)
 	}), err
@@ -186,7 +185,7 @@ func giveLockAway(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = giveAway(filepath.Join(dir, storage.LockName), owner)
+	err = giveAway(filepath.Join(dir, filenames.Lock), owner)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil
 	}

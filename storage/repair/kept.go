@@ -18,7 +18,7 @@ import (
 const damagedPrefix = filenames.Damaged
 
 // keptPrefixes begin the names in version-2 that no start reads.
-var keptPrefixes = []string{keptPrefix, storage.DivergedPrefix, damagedPrefix, filenames.Replaced}
+var keptPrefixes = []string{keptPrefix, filenames.Diverged, damagedPrefix, filenames.Replaced}
 
 // KeptFiles returns the files and directories that zebu has kept only for the operator. The server
 // may be running. It fails while the history is being replaced or the keys in use are unknown,
@@ -34,7 +34,7 @@ func KeptFiles(dataDir, logDir string) (paths []string, err error) {
 	}
 	keys, err := keptKeys(dataDir)
 	// The check comes last, so that it covers a repair that has begun to rename files meanwhile.
-	if path := filepath.Join(snapDir, storage.RecoveringName); isPresent(path) {
+	if path := filepath.Join(snapDir, filenames.Recovering); isPresent(path) {
 		return nil, fmt.Errorf("%s: %w", path, storage.ErrRecovering)
 	}
 	if isPresent(filepath.Join(snapDir, filenames.Incomplete)) {

@@ -17,7 +17,6 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum/recovery"
-	"zebu/storage"
 	"zebu/storage/filenames"
 	"zebu/storage/inuse"
 	"zebu/storage/newensemble"
@@ -30,7 +29,7 @@ import (
 func contents(t *testing.T, dir string) map[string]string {
 	all, root := map[string]string{}, os.DirFS(dir)
 	require.NoError(t, fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.Name() == storage.LockName {
+		if err != nil || d.Name() == filenames.Lock {
 			return err
 		}
 		var text []byte
@@ -112,8 +111,8 @@ func TestRecoverRefusesIncompleteFiles(t *testing.T) {
 	const data = "data/version-2/"
 	intact := newMember(t, true)
 	for _, c := range []struct{ name, remove, add, text, want string }{
-		{"wiped", "*/version-2", "", "", ErrNoData.Error()},
-		{"new", "*/version-2/*", "", "", ErrNoData.Error()},
+		{"wiped", "*/version-2", "", "", recovery.ErrNoData.Error()},
+		{"new", "*/version-2/*", "", "", recovery.ErrNoData.Error()},
 		{"log volume not mounted", "log/version-2", "", "", "Mount the volume"},
 		{"log missing", "log/version-2/log.*", "", "", "is corrupt"},
 		{"epoch corrupt", data + "copy.*", data + filenames.AcceptedEpoch, "x", "is corrupt"},
@@ -254,7 +253,7 @@ func TestCommandsRefuseARunningServer(t *testing.T) {
 			m.requireRefusal("stop the server first", command)
 		}
 	}
-	lock := must.Get(vfs.OS.Lock(m.dir + "/data/version-2/" + storage.LockName))(t)
+	lock := must.Get(vfs.OS.Lock(m.dir + "/data/version-2/" + filenames.Lock))(t)
 	requireRefusals()
 	require.NoError(t, lock.Close())
 	if runtime.GOOS == "linux" {
@@ -290,10 +289,10 @@ func TestFromKeysWritesNothingIntoTheKeys(t *testing.T) {
 
 func TestCommandsRefuseWithoutTheLock(t *testing.T) {
 	m := newMember(t, true)
-	const lock = "log/version-2/" + storage.LockName
+	const lock = "log/version-2/" + filenames.Lock
 	m.change(lock, map[string]string{lock + "/": ""})
 	for _, command := range m.commands(m.config()) {
-		m.requireRefusal(storage.LockName, command)
+		m.requireRefusal(filenames.Lock, command)
 	}
 }
 

@@ -37,9 +37,6 @@ import (
 	"zebu/storage/voting"
 )
 
-// ErrNoData reports that the server has nothing to recover.
-var ErrNoData = recovery.ErrNoData
-
 // Asker returns the reports of the other members that are running, like [AskByElection].
 type Asker func(ctx context.Context, cfg *conf.Config) ([]recovery.Report, error)
 
@@ -170,7 +167,7 @@ func (j *job) open() (err error) {
 	}
 	_, err = os.Stat(filenames.Dir(j.cfg.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return ErrNoData
+		return recovery.ErrNoData
 	}
 	if logs := filenames.Dir(cmp.Or(j.cfg.DataLogDir, j.cfg.DataDir)); !isPresent(logs) {
 		return fmt.Errorf("%s does not exist. Mount the volume of dataLogDir. If it is lost, "+

@@ -22,6 +22,7 @@ import (
 	"zebu/replica"
 	"zebu/storage"
 	"zebu/storage/datadir"
+	"zebu/storage/filenames"
 	"zebu/test/harness/level"
 )
 
@@ -98,7 +99,7 @@ func (m testMember) files(dirs ...string) map[string]string {
 			return err
 		}))
 	}
-	delete(files, storage.LockName)
+	delete(files, filenames.Lock)
 	return files
 }
 

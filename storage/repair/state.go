@@ -72,7 +72,7 @@ func (j *job) readCopy(ctx context.Context, dir string) (*oldState, error) {
 			return old, nil
 		}
 	}
-	if !errors.Is(err, ErrNoData) {
+	if !errors.Is(err, recovery.ErrNoData) {
 		err = errors.New(old.originalPaths.Replace(err.Error()))
 	}
 	return nil, errors.Join(err, old.close())
@@ -107,7 +107,7 @@ func (j *job) read(s *oldState) (err error) {
 	case s.BadKeys != nil:
 		return damaged(s.BadKeys)
 	case s.Replica.Applied() == 0 && s.Disk.CurrentEpoch == 0:
-		return ErrNoData
+		return recovery.ErrNoData
 	}
 	return nil
 }

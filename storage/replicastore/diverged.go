@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"zebu/proto"
-	"zebu/storage"
 	"zebu/storage/filenames"
 )
 
@@ -73,10 +72,10 @@ func (h *History) keepDiverged(received *OpenKeys) error {
 // Any goroutine may call it.
 func (h *History) DivergedFiles() (patterns []string) {
 	snapshots, logs := h.Store.Dirs()
-	isKept := func(name string) bool { return strings.HasPrefix(name, storage.DivergedPrefix) }
+	isKept := func(name string) bool { return strings.HasPrefix(name, filenames.Diverged) }
 	for _, dir := range slices.Compact([]string{snapshots, logs}) {
 		if names, _ := h.Store.FS().ReadDir(dir); slices.ContainsFunc(names, isKept) {
-			patterns = append(patterns, filepath.Join(dir, storage.DivergedPrefix+"*"))
+			patterns = append(patterns, filepath.Join(dir, filenames.Diverged+"*"))
 		}
 	}
 	return patterns

@@ -314,7 +314,7 @@ func counterOf(s *proto.Stat) int32 { return int32(uint32(s.Cversion+s.NumChildr
 
 // advance advances the counter of a node by at least steps. It keeps the remaining steps in left.
 func (z *zkStore) advance(ctx context.Context, abs string, steps int, left *atomic.Int64) error {
-	ch := change{path: client.Join(abs, CounterNode), acl: openACL()}
+	ch := change{path: client.Join(abs, CounterNode), acl: client.OpenACL()}
 	pair := []client.Op{
 		{Op: proto.OpCreate, Path: ch.path, ACL: ch.acl},
 		{Op: proto.OpDelete, Path: ch.path, Version: client.AnyVersion},

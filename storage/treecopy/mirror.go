@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"zebu/internal/client"
 	"zebu/proto"
 )
 
@@ -275,6 +274,3 @@ func (m *Mirror) fail(path string, err error) {
 		m.retry[path] = struct{}{}
 	}
 }
-
-// openACL is the ACL of nodes whose own ACL is not copied.
-func openACL() []proto.ACL { return client.OpenACL() }

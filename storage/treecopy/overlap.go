@@ -144,7 +144,8 @@ func (z *zkStore) seesNodeOf(ctx context.Context, dst *zkStore) (bool, error) {
 	var refusal error
 	for dirs, i := names(dst.root), 0; i <= len(dirs); i++ {
 		path := client.Join("/"+strings.Join(dirs[:i], "/"), ".zebu-probe-"+rand.Text())
-		err := dst.createParent(ctx, client.Create{Path: path, ACL: openACL(), Mode: proto.Ephemeral})
+		create := client.Create{Path: path, ACL: client.OpenACL(), Mode: proto.Ephemeral}
+		err := dst.createParent(ctx, create)
 		if err != nil {
 			refusal = errors.Join(refusal, err)
 			continue

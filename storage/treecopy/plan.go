@@ -127,7 +127,7 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		m.fail(v.path, ErrMoreOpen)
 		return nil
 	case s.defaultACL:
-		if !client.SameACL(acl, openACL()) && !mayBeSameACL(acl, d.acl) {
+		if !client.SameACL(acl, client.OpenACL()) && !mayBeSameACL(acl, d.acl) {
 			m.count.differing.Add(1)
 		}
 	default:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/client"
 	"zebu/proto"
 	"zebu/storage/timetravel"
 	"zebu/znode"
@@ -138,7 +139,7 @@ func (m *Mirror) restoreParents(ctx context.Context, z *zkStore) error {
 	}
 	all := savedTree{m.saved, "/"}
 	for _, abs := range missing {
-		n := &node{acl: openACL()}
+		n := &node{acl: client.OpenACL()}
 		if m.o.Source.Root == z.root {
 			n = all.node(abs, false)
 			m.recordNumber(abs, abs)

@@ -80,7 +80,7 @@ func (t Tree) dropImpliedCounters() {
 type treeSource map[string]*node
 
 func newTreeSource(t Tree) treeSource {
-	s := treeSource{"/": {acl: openACL(), implied: true}}
+	s := treeSource{"/": {acl: client.OpenACL(), implied: true}}
 	for _, path := range slices.Sorted(maps.Keys(t)) {
 		from, n := t[path], s.add(path)
 		n.data, n.counter, n.ephemeral = from.Data, from.Counter, from.Ephemeral
@@ -97,7 +97,7 @@ func (s treeSource) add(path string) *node {
 	if s[path] == nil {
 		up := s.add(parent(path))
 		up.children = append(up.children, lastName(path))
-		s[path] = &node{acl: openACL(), implied: true}
+		s[path] = &node{acl: client.OpenACL(), implied: true}
 	}
 	return s[path]
 }

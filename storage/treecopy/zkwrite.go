@@ -15,7 +15,7 @@ import (
 func (z *zkStore) prepare(ctx context.Context) error {
 	above, err := z.missingParents(ctx)
 	for i := 0; i < len(above) && err == nil; i++ {
-		err = z.createParent(ctx, client.Create{Path: above[i], ACL: openACL()})
+		err = z.createParent(ctx, client.Create{Path: above[i], ACL: client.OpenACL()})
 	}
 	return err
 }

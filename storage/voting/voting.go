@@ -20,9 +20,6 @@ import (
 	"zebu/storage/filenames"
 )
 
-// fileName is the file of [storage.Store.Voters].
-const fileName = filenames.Voters
-
 // The file has one of these lines, or [replica.VotingRecord].LastVoters. Holders may follow on a
 // second line. Release 0.5.0 reads both lines as one set of voters.
 const (
@@ -114,7 +111,7 @@ func loadVoters(
 	case line == "":
 		dir, _ := store.Dirs()
 		names, err := store.FS().ReadDir(dir)
-		return replica.VotingRecord{Missing: !slices.Contains(names, fileName)}, err
+		return replica.VotingRecord{Missing: !slices.Contains(names, filenames.Voters)}, err
 	}
 	voters, holders, _ := strings.Cut(line, "\n")
 	return replica.VotingRecord{LastVoters: validIDs(voters), Holders: validIDs(holders)}, nil

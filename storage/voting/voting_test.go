@@ -12,6 +12,7 @@ import (
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/storage"
+	"zebu/storage/filenames"
 	"zebu/test/harness/must"
 )
 
@@ -115,7 +116,7 @@ func TestDiskErrorIsReported(t *testing.T) {
 	} {
 		var fault *vfs.Fault
 		store := newStore(t, 2, func(op vfs.Op, name string) *vfs.Fault {
-			if op == tt.fails && (op == vfs.OpReadDir || filepath.Base(name) == fileName) {
+			if op == tt.fails && (op == vfs.OpReadDir || filepath.Base(name) == filenames.Voters) {
 				return fault
 			}
 			return nil

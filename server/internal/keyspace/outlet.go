@@ -19,11 +19,8 @@ import (
 // stepBytes limits the values that a stream reads while it holds the state lock.
 const stepBytes = 256 << 10
 
-// Reasons for cancelling a watch. The hub gives the first one too.
-const (
-	reasonCompacted = "zebu: the previous values of the next revision have been compacted"
-	reasonTooLarge  = "zebu: the events of the next revision do not fit into memory as JSON"
-)
+// reasonTooLarge is a reason for cancelling a watch.
+const reasonTooLarge = "zebu: the events of the next revision do not fit into memory as JSON"
 
 // omitted stands for a value that must be read again.
 var omitted = []byte{0}
@@ -142,7 +139,7 @@ func (w *WatchStream) complete(ctx context.Context, r *mvcc.WatchResponse) (err 
 	case first < compacted: // as for any watch that is behind
 		w.cancelAt(r, compacted, "")
 	default:
-		w.cancelAt(r, compacted, reasonCompacted)
+		w.cancelAt(r, compacted, mvcc.ReasonCompacted)
 	}
 	return nil
 }

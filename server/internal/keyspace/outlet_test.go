@@ -130,7 +130,7 @@ func TestWatchIsCancelledIfOmittedValuesAreCompacted(t *testing.T) {
 				Watch:           7,
 				Canceled:        true,
 				CompactRevision: revision,
-				Reason:          reasonCompacted,
+				Reason:          mvcc.ReasonCompacted,
 			}}, must.Get(w.Next(t.Context()))(t))
 			if !reusesID {
 				w.Create(create)

@@ -15,6 +15,7 @@ import (
 	"zebu/storage/datadir"
 	"zebu/storage/etcddir"
 	"zebu/storage/filenames"
+	"zebu/storage/newensemble"
 	"zebu/storage/repair"
 )
 
@@ -195,7 +196,7 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	return nil
 }
 
-func (r *Restore) writeFiles(ctx context.Context, restored *backup.Restored) (err error) {
+func (r *Restore) writeFiles(ctx context.Context, restored *newensemble.State) (err error) {
 	if len(r.oldFiles) == 0 {
 		return datadir.WriteRestored(ctx, r.Config, restored)
 	}

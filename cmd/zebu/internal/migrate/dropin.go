@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"zebu/internal/sys/vfs"
+	"zebu/storage/filenames"
 )
 
 const (
@@ -89,8 +90,8 @@ func (p *plan) neededPaths() []string {
 	paths := append([]string{filepath.Dir(p.Config)}, p.Dirs...)
 	for _, dir := range p.Dirs {
 		// version-2 can be a link to another disk.
-		target, err := filepath.EvalSymlinks(versionDir(dir))
-		if err == nil && target != versionDir(dir) {
+		target, err := filepath.EvalSymlinks(filenames.Dir(dir))
+		if err == nil && target != filenames.Dir(dir) {
 			paths = append(paths, target)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/internal/text/ui"
 	"zebu/server/configcheck"
+	"zebu/storage/filenames"
 )
 
 // examination is a plan with the reasons for its verdict.
@@ -124,11 +125,11 @@ const clockSlack = 2 * time.Second
 func (e *examination) checkProcess() {
 	zk := e.process
 	for _, dir := range e.Dirs {
-		if !zk.sees(versionDir(dir)) {
+		if !zk.sees(filenames.Dir(dir)) {
 			e.refuse("ZooKeeper does not use %s as this command sees it. If its unit has "+
-				"PrivateTmp, stopping it deletes the data", versionDir(dir))
+				"PrivateTmp, stopping it deletes the data", filenames.Dir(dir))
 		}
-		target, _ := filepath.EvalSymlinks(versionDir(dir))
+		target, _ := filepath.EvalSymlinks(filenames.Dir(dir))
 		if checklist.IsTemporary(dir) || checklist.IsTemporary(target) {
 			e.note("%s is in a temporary directory, so a reboot or a cleanup job can delete the "+
 				"data: move it, and change dataDir or dataLogDir", dir)
@@ -255,9 +256,9 @@ const spareBytes = 256 << 20
 
 func (e *examination) checkSpace() {
 	for _, dir := range e.Dirs {
-		e.dataBytes += vfs.DiskUsage(versionDir(dir) + "/")
-		if strings.HasPrefix(e.Copy, versionDir(dir)+"/") {
-			e.refuse("--copy-to is inside the data directory %s", versionDir(dir))
+		e.dataBytes += vfs.DiskUsage(filenames.Dir(dir) + "/")
+		if strings.HasPrefix(e.Copy, filenames.Dir(dir)+"/") {
+			e.refuse("--copy-to is inside the data directory %s", filenames.Dir(dir))
 		}
 	}
 	if err := vfs.CheckDir(e.Copy); err != nil {

@@ -17,6 +17,7 @@ import (
 	"zebu/quorum"
 	"zebu/storage"
 	"zebu/storage/dump"
+	"zebu/storage/filenames"
 )
 
 const (
@@ -100,7 +101,7 @@ func (e *examination) keepWords() {
 }
 
 func (e *examination) checkSnapshotOf34() {
-	dir, logs := versionDir(e.cfg.DataLogDir), dataFiles(e.cfg.DataLogDir, "log.")
+	dir, logs := filenames.Dir(e.cfg.DataLogDir), dataFiles(e.cfg.DataLogDir, "log.")
 	switch {
 	case e.cfg.Snapshot.TrustEmpty && !e.isUnset("snapshot.trust.empty"):
 	case len(dataFiles(e.cfg.DataDir, "snapshot.")) > 0:
@@ -203,10 +204,10 @@ func (p *plan) checkDataFor34(c *conf.Config) error {
 
 // dataFiles returns the files with a prefix in the version-2 of dir.
 func dataFiles(dir, prefix string) (names []string) {
-	entries, _ := os.ReadDir(versionDir(dir)) // checkStart reports errors
+	entries, _ := os.ReadDir(filenames.Dir(dir)) // checkStart reports errors
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), prefix) {
-			names = append(names, filepath.Join(versionDir(dir), entry.Name()))
+			names = append(names, filepath.Join(filenames.Dir(dir), entry.Name()))
 		}
 	}
 	return names

@@ -192,8 +192,6 @@ func (p *plan) removeOptions() error {
 	return removeFile(p.optionsFile())
 }
 
-func versionDir(dir string) string { return filenames.Dir(dir) }
-
 func (p *plan) partialCopy() string { return p.Copy + ".partial" }
 
 // copyCommands copy zoo.cfg and the data into a new directory.
@@ -208,7 +206,7 @@ func (p *plan) copyCommands(to string) [][]string {
 		parent := filepath.Join(to, names[i])
 		commands = append(commands,
 			[]string{"mkdir", parent},
-			[]string{"cp", "-aH", versionDir(dir), parent})
+			[]string{"cp", "-aH", filenames.Dir(dir), parent})
 	}
 	return commands
 }
@@ -257,7 +255,7 @@ func (p *plan) checkDataForZooKeeper() error {
 	if err != nil {
 		return err
 	}
-	dir := versionDir(c.DataDir)
+	dir := filenames.Dir(c.DataDir)
 	if exists(filepath.Join(dir, filenames.KeysBegun)) {
 		return fmt.Errorf("the etcd API has been enabled, so ZooKeeper may be unable to read %s: "+
 			"convert the data as described in docs/replace-zookeeper.md#rolling-back", dir)

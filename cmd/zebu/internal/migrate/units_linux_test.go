@@ -14,7 +14,7 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/internal/monitor/status"
 	"zebu/internal/sys/vfs"
-	"zebu/storage"
+	"zebu/storage/filenames"
 )
 
 func TestDropInFitsUnit(t *testing.T) {
@@ -81,7 +81,7 @@ func TestZooKeeperStartsJustBeforeReload(t *testing.T) {
 func TestDropInIsRemovedWhileZebuRuns(t *testing.T) {
 	m := newSimulated(t)
 	m.expect(Options{}, "zebu is serving")
-	held, err := vfs.OS.Lock(m.root + "/data/version-2/" + storage.LockName)
+	held, err := vfs.OS.Lock(m.root + "/data/version-2/" + filenames.Lock)
 	require.NoError(t, err)
 	defer held.Close()
 	require.NoError(t, os.Remove(m.root+oldDropIn))
