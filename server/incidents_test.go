@@ -89,7 +89,7 @@ func TestOnlyExpiredSessionsAreRecorded(t *testing.T) {
 }
 
 func TestMissedTimerIsTheServersOwnFault(t *testing.T) {
-	e := &ensemble{loop: &loop{env: env.New(zktest.Config(t), nil, nil)}}
+	e := &ensemble{loop: &loop{env: env.New(zktest.Config(t), nil)}}
 	e.wakeAt, e.now = 0, 1000
 	e.noteMissedTimer(100)
 	assert.Empty(t, e.env.Delays.OwnFault(0, 1000), "without a timer")

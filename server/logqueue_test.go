@@ -11,7 +11,7 @@ import (
 // TestNoWriteAfterFailedTruncation checks that batches are skipped after a truncation has failed.
 // They do not continue the history that is on disk.
 func TestNoWriteAfterFailedTruncation(t *testing.T) {
-	w := newLogWriter(env.New(nil, nil, nil)) // without a store: a write would panic
+	w := newLogWriter(env.New(nil, nil)) // without a store: a write would panic
 	done := func() error { return nil }
 	w.queue.enqueueFunc(func() error { w.queue.skipBatches = true; return nil }, done)
 	w.queue.current.Add(1, []byte("transaction"))
@@ -30,7 +30,7 @@ func TestNoWriteAfterFailedTruncation(t *testing.T) {
 }
 
 func TestInlineBatchDoesNotOvertakeAnEarlierJob(t *testing.T) {
-	w := newLogWriter(env.New(nil, nil, nil))
+	w := newLogWriter(env.New(nil, nil))
 	w.finishInline = func(logJob) bool { return true }
 	finishBatch := func() {
 		w.queue.current.Add(1, []byte("transaction"))

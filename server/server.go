@@ -10,7 +10,6 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/monitor/journal"
-	"zebu/internal/monitor/metrics"
 	"zebu/internal/monitor/status"
 	"zebu/internal/security/audit"
 	"zebu/internal/sys/vfs"
@@ -31,8 +30,7 @@ import (
 // Options are the arguments of [New].
 type Options struct {
 	Config  *conf.Config
-	Log     *zap.Logger     // if nil, nothing is logged
-	Metrics *metrics.Server // if nil, New creates them
+	Log     *zap.Logger // if nil, nothing is logged
 	Version status.Version
 	FS      vfs.FS // if nil, the file system of the operating system
 	// Authority is passed on in [mvcc.Options]. If it is nil, the etcd API has no users.
@@ -110,7 +108,7 @@ func New(opt Options) (*Server, error) {
 	if err := inuse.Check(opt.Config.DataDir, opt.Config.DataLogDir); err != nil {
 		return nil, err
 	}
-	e := env.New(opt.Config, opt.Log, opt.Metrics)
+	e := env.New(opt.Config, opt.Log)
 	security, err := clients.LoadSecurity(e.Config, e.Log)
 	if err != nil {
 		return nil, err

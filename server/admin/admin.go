@@ -62,7 +62,7 @@ type Node interface {
 type Options struct {
 	Node   Node
 	Report *status.Report
-	Log    *zap.Logger      // optional
+	Log    *zap.Logger
 	Level  *zap.AtomicLevel // without it, the command log_level does not exist
 
 	Addr        string        // admin.serverAddress and admin.serverPort, for net.Listen
@@ -101,9 +101,6 @@ func New(o Options) (*Server, error) {
 
 // Handler returns the AdminServer's handler.
 func Handler(o Options) http.Handler {
-	if o.Log == nil {
-		o.Log = zap.NewNop()
-	}
 	o.CommandURL = "/" + strings.Trim(o.CommandURL, "/")
 	if o.CommandURL == "/" {
 		o.CommandURL = "/commands"
@@ -129,9 +126,6 @@ func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath(
 func listen(
 	name, addr string, log *zap.Logger, idle time.Duration, h http.Handler,
 ) (*Server, error) {
-	if log == nil {
-		log = zap.NewNop()
-	}
 	lc := net.ListenConfig{}
 	ln, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {

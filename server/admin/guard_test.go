@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"io"
@@ -86,6 +87,7 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 		handler: Handler(Options{
 			Node:         s,
 			Report:       s.Report(),
+			Log:          zap.NewNop(),
 			Level:        &level,
 			Pprof:        true,
 			RateInterval: -1,
@@ -98,9 +100,9 @@ func startGuarded(t *testing.T, adjust func(*conf.Config)) *guarded {
 
 func allowAnonymous(c *conf.Config) { c.Admin.Anonymous = conf.AnonymousAllow }
 
-// complete adds the server and its guard to options. Their report may be that of a fake.
+// complete adds the server, its guard and a log to options. Their report may be that of a fake.
 func (g *guarded) complete(o Options) Options {
-	o.Node, o.Guard = g.server, g.guard
+	o.Node, o.Guard, o.Log = g.server, g.guard, cmp.Or(o.Log, zap.NewNop())
 	return o
 }
 

@@ -21,8 +21,8 @@ import (
 // MetricsOptions are the settings of [NewMetrics].
 type MetricsOptions struct {
 	Report *status.Report
-	Log    *zap.Logger // optional
-	Addr   string      // metricsProvider.httpHost and metricsProvider.httpPort, for net.Listen
+	Log    *zap.Logger
+	Addr   string // metricsProvider.httpHost and metricsProvider.httpPort, for net.Listen
 	// ExportJVM (metricsProvider.exportJvmInfo) adds metrics of the process and of the Go runtime,
 	// the latter also under the names of the JVM's metrics.
 	ExportJVM bool

@@ -41,7 +41,7 @@ func TestEventsGiveNoMoreThanTheClientPorts(t *testing.T) {
 	j.Record(journal.Event{Kind: journal.Limit, Text: "znode"})
 	j.Record(journal.Event{Kind: journal.Limit, Text: "key", Etcd: true})
 
-	o := admin.Options{Node: d.server, Report: d.server.Report(), Guard: d.newGuard()}
+	o := admin.Options{Node: d.server, Report: d.server.Report(), Guard: d.newGuard(), Log: d.log}
 	adminServer := httptest.NewServer(admin.Handler(o))
 	defer adminServer.Close()
 	etcdPort := httptest.NewServer(admin.EtcdReports(d.server, o.Report, o.Guard, true))

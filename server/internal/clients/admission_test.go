@@ -33,7 +33,7 @@ func TestOutstandingLimitIsShared(t *testing.T) {
 		{1000, 10, proto.Following, 3, 500, 10},
 	} {
 		cfg := &conf.Config{Limits: conf.Limits{Outstanding: tt.limit}, Throttle: conf.Throttle{MaxRequests: tt.throttle}}
-		a := newCapacity(env.New(cfg, nil, nil))
+		a := newCapacity(env.New(cfg, nil))
 		a.limitRequests(tt.state, tt.voters)
 		if got, batch := a.outstanding.Load(), a.batchLimit.Load(); got != tt.want || batch != tt.batch {
 			t.Errorf("%+v: %d, %d at once; want %d, %d", tt, got, batch, tt.want, tt.batch)
@@ -55,7 +55,7 @@ func TestOnlyOrdinaryRequestsBecomeStale(t *testing.T) {
 		{0, proto.OpSetData, 2000, false},
 	} {
 		s := &Set{}
-		s.env = env.New(&conf.Config{Throttle: conf.Throttle{OpWaitTime: test.limit}}, nil, nil)
+		s.env = env.New(&conf.Config{Throttle: conf.Throttle{OpWaitTime: test.limit}}, nil)
 		req := replica.Request{Op: test.op, At: s.env.Now() - test.age}
 		got := s.IsStale(&req)
 		assert.Equal(t, test.want, got, "%+v", test)

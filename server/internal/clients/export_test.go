@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"zebu/internal/monitor/metrics"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/internal/state"
@@ -81,6 +82,7 @@ func (s *Set) All(f func(*Conn) bool) bool {
 	return !slices.ContainsFunc(conns, func(c *conn) bool { return !f(c) })
 }
 
+func (s *Set) Metrics() *metrics.Server        { return s.env.Metrics }
 func (s *Set) State() *state.State             { return s.state }
 func (s *Set) SetCloseTimeout(d time.Duration) { s.sender.closeTimeout = d }
 func (s *Set) AddInFlight(n int64)             { s.capacity.inflight.Add(n) }

@@ -71,7 +71,7 @@ func asMember(c *conf.Config) { c.Quorum.Standalone, c.Quorum.FastFailover = fal
 
 func newRig(t *testing.T, cfg *conf.Config) *rig {
 	core, logs := observer.New(zap.InfoLevel)
-	e := env.New(cfg, zap.New(core), nil)
+	e := env.New(cfg, zap.New(core))
 	r := &rig{t: t, metrics: e.Metrics, logs: logs}
 	options := replica.Options{Tick: rigTick, MaxSessionTimeout: 60_000, Audit: cfg.Audit}
 	options.Znode.ExtendedTypes, options.Znode.Keeper = true, cfg.Tree.Keeper

@@ -32,13 +32,12 @@ func startServer(t *testing.T, c *conf.Config) (s *testServer, stop func() error
 // startWith is startServer with other options. The test fails if the server leaks a budget or slot.
 func startWith(t testing.TB, opt server.Options) (s *testServer, stop func() error) {
 	t.Helper()
-	opt.Metrics = metrics.New()
 	whole, err := server.New(opt)
 	require.NoError(t, err)
-	// The server is public API, so it has no method that returns its clients.
+	// Only this test needs the clients, so the server has no method that returns them.
 	set := (*clients.Set)(reflect.ValueOf(whole).Elem().FieldByName("clients").UnsafePointer())
 	t.Cleanup(func() { zktest.AssertReleased(t, set.InUseAfterStop()) })
-	return &testServer{whole, opt.Metrics}, zktest.Run(t, whole.Run)
+	return &testServer{whole, set.Metrics()}, zktest.Run(t, whole.Run)
 }
 
 func (s *testServer) exists(path string) (found bool) {

@@ -15,7 +15,7 @@ import (
 
 func TestExpiryOfSessionThatHasMovedAway(t *testing.T) {
 	s := &Set{isMember: true}
-	s.env = env.New(conf.Default(), nil, nil)
+	s.env = env.New(conf.Default(), nil)
 	for ago, hasMoved := range map[proto.Millis]bool{5000: false, 60_000: true} {
 		left := s.env.Now() - ago
 		client := &sessionClient{timeout: 4000, lastSeen: left, endedAt: left}
@@ -26,7 +26,7 @@ func TestExpiryOfSessionThatHasMovedAway(t *testing.T) {
 
 func TestExpiryNamesItsCause(t *testing.T) {
 	s := &Set{}
-	s.env = env.New(conf.Default(), nil, nil)
+	s.env = env.New(conf.Default(), nil)
 	longAgo := s.env.Now() - 60_000
 	silent := &conn{}
 	silent.activity.lastSeen.Store(int64(longAgo))
@@ -48,7 +48,7 @@ func TestExpiryNamesItsCause(t *testing.T) {
 // A session is named at its first write, with each new identity, and when its record may be gone.
 func TestWritersAreNamed(t *testing.T) {
 	c := &conn{set: &Set{}}
-	c.env = env.New(conf.Default(), nil, nil)
+	c.env = env.New(conf.Default(), nil)
 	c.set.sessions.connected(c)
 	alice := []proto.ID{{Scheme: "sasl", ID: "alice"}}
 	for i, step := range []struct {

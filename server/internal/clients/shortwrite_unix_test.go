@@ -33,7 +33,7 @@ func newSocketOutbox(t *testing.T) *socketOutbox {
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer l.Close()
 	o := &socketOutbox{client: zktest.Dial(t, l).Conn}
-	nc, e := must.Get(l.Accept())(t), env.New(conf.Default(), nil, nil)
+	nc, e := must.Get(l.Accept())(t), env.New(conf.Default(), nil)
 	t.Cleanup(func() { nc.Close(); e.Wait() })
 	require.NoError(t, nc.(*net.TCPConn).SetWriteBuffer(busyReadBuffer))
 	require.NoError(t, o.client.(*net.TCPConn).SetReadBuffer(2*busyReadBuffer))

@@ -17,7 +17,7 @@ import (
 func TestTraceOfEndlessPipeline(t *testing.T) {
 	const inFlight = 100
 	c := &conn{set: &Set{}}
-	c.env, c.rc.Handle = env.New(conf.Default(), nil, nil), c
+	c.env, c.rc.Handle = env.New(conf.Default(), nil), c
 	for xid := range int32(5000) {
 		body := proto.AppendStr(nil, fmt.Sprint("/", xid))
 		Taken(&c.rc, &replica.Request{Xid: xid, Op: proto.OpDelete, Body: body}, 0)

@@ -48,14 +48,12 @@ type Env struct {
 // ErrStopping is the result of what a server cannot do because it stops.
 var ErrStopping = errors.New("the server is stopping")
 
-// New starts the clock. If log is nil, nothing is logged. If met is nil, New creates the metrics.
-func New(cfg *conf.Config, log *zap.Logger, met *metrics.Server) *Env {
+// New starts the clock. If log is nil, nothing is logged.
+func New(cfg *conf.Config, log *zap.Logger) *Env {
 	if log == nil {
 		log = zap.NewNop()
 	}
-	if met == nil {
-		met = metrics.New()
-	}
+	met := metrics.New()
 	incidents := journal.NewJournal(log)
 	e := &Env{
 		Config:  cfg,

@@ -13,7 +13,7 @@ import (
 
 func TestSessionLimit(t *testing.T) {
 	cfg := &conf.Config{TickTime: 2000}
-	p := NewProgress(env.New(cfg, nil, nil), 500*time.Millisecond)
+	p := NewProgress(env.New(cfg, nil), 500*time.Millisecond)
 	defer p.timer.Stop()
 	for _, c := range []struct {
 		timeout, want proto.Millis

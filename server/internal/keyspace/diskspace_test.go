@@ -58,7 +58,7 @@ func TestRequireSpace(t *testing.T) {
 func TestBatchThatExceedsQuotaMakesServerLowOnSpace(t *testing.T) {
 	cfg := conf.Default()
 	cfg.DataDir = t.TempDir()
-	e := env.New(cfg, nil, nil)
+	e := env.New(cfg, nil)
 	require.NoError(t, os.Mkdir(e.DataDisk.Dir, 0o750))
 	if vfs.FreeBytes(cfg.DataDir) < backend.AmpleSpace {
 		t.Skip("the test needs a disk with ample space")

@@ -26,7 +26,7 @@ import (
 // Badger, they can run on the clock of synctest.
 func startWithoutKeys(t *testing.T) *Service {
 	t.Helper()
-	e := env.New(conf.Default(), nil, nil)
+	e := env.New(conf.Default(), nil)
 	keys := replicastore.BadgerKeys(t.TempDir(), mvcc.Options{}, zap.NewNop())
 	first, err := keys.Create(0, nil)
 	require.NoError(t, err)

@@ -41,7 +41,7 @@ func newServiceWithLog(t *testing.T, log *zap.Logger) *Service {
 	t.Helper()
 	cfg := zktest.Config(t)
 	cfg.Etcd.Addr = conf.Address("127.0.0.1", 0)
-	e := env.New(cfg, log, nil)
+	e := env.New(cfg, log)
 	store, err := storage.Open(datadir.StorageOptions(cfg, e.Log))
 	require.NoError(t, err)
 	h, err := datadir.HistoryWithKeys(cfg, store, e.Log)

@@ -103,7 +103,7 @@ func TestKeysStillDifferAfterARestart(t *testing.T) {
 	for _, differs := range []bool{true, false} {
 		recovered := &replicastore.Recovered{}
 		recovered.Disk.KeysDiffer = differs
-		assert.Equal(t, differs, New(env.New(cfg, nil, nil), nil, keys, recovered).Differs())
+		assert.Equal(t, differs, New(env.New(cfg, nil), nil, keys, recovered).Differs())
 	}
 }
 
