@@ -35,7 +35,7 @@ func etcdSnapshot(t *testing.T, keys int) string {
 	}
 	memory.Commit(s.ForceTakeBatch())
 	var b bytes.Buffer
-	err = etcdfile.Send(memory.View(), t.TempDir(), nil, func(file io.Reader, _ int64) error {
+	err = etcdfile.Send(memory.View(), t.TempDir(), func(file io.Reader, _ int64) error {
 		_, err := b.ReadFrom(file)
 		return err
 	})

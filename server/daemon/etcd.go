@@ -117,7 +117,7 @@ func (d *Daemon) openEtcd(keeper *etcdauth.Keeper) (*etcdAPI, error) {
 			Explain:   s.ExplainEtcdCall,
 		},
 		SnapshotFile: func(v mvcc.View, send func(io.Reader, int64) error) error {
-			return etcdfile.Send(v, d.cfg.DataDir, nil, send)
+			return etcdfile.Send(v, d.cfg.DataDir, send)
 		},
 	}
 	if d.member != nil {

@@ -206,7 +206,7 @@ func (g *growth) requireCopies(want string) {
 	other, _ := mustOpen(t, memoryDir(t), g.b.db.Opts().MemTableSize)
 	defer mustClose(t, other)
 	path := filepath.Join(memoryDir(t), "db")
-	require.NoError(t, etcdfile.Send(g.b.View(), memoryDir(t), nil,
+	require.NoError(t, etcdfile.Send(g.b.View(), memoryDir(t),
 		func(r io.Reader, _ int64) error {
 			file, err := io.ReadAll(r)
 			return errors.Join(err, os.WriteFile(path, file, 0o600))

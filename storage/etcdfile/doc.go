@@ -16,8 +16,8 @@
 //	authRoles        name: authpb.Role
 //	meta             scheduledCompactRev and finishedCompactRev, as revisions;
 //	                 consistent_index (8), the zxid; term (8), the epoch of the zxid;
-//	                 confState, the ids of the members as JSON; storageVersion
-//	members          id in hexadecimal: member as JSON
+//	                 storageVersion
+//	members          id in hexadecimal: member as JSON. This package writes none.
 //	members_removed  nothing
 //	cluster          clusterVersion
 //
@@ -61,7 +61,6 @@ var (
 	keyFinished        = []byte("finishedCompactRev")
 	keyConsistentIndex = []byte("consistent_index")
 	keyTerm            = []byte("term")
-	keyConfState       = []byte("confState")
 	keyStorageVersion  = []byte("storageVersion")
 	keyClusterVersion  = []byte("clusterVersion")
 )

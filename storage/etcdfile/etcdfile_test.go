@@ -72,11 +72,6 @@ func sample(t testing.TB, changes int) (*mvcc.Store, *mvcc.Memory) {
 	return s, memory
 }
 
-var someMembers = []*pb.Member{
-	{ID: 1, Name: "one", PeerURLs: []string{"http://127.0.0.1:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}},
-	{ID: 0xabc, PeerURLs: []string{"http://127.0.0.2:2380"}, IsLearner: true},
-}
-
 func image(t testing.TB, v mvcc.View) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -95,7 +90,7 @@ func TestRoundTrip(t *testing.T) {
 	for _, changes := range []int{0, 1, 30, 3000} {
 		s, memory := sample(t, changes)
 		path := filepath.Join(t.TempDir(), "db")
-		require.NoError(t, Create(path, memory.View(), someMembers))
+		require.NoError(t, Create(path, memory.View()))
 		got, err := imported(t, path, s.Applied())
 		require.NoError(t, err)
 		if !bytes.Equal(image(t, memory.View()), image(t, got.View())) {
@@ -104,7 +99,7 @@ func TestRoundTrip(t *testing.T) {
 		// Send must send the same bytes. With a checksum at the end, damage must be detected.
 		var sent bytes.Buffer
 		dir := t.TempDir()
-		err = Send(memory.View(), dir, someMembers, func(file io.Reader, size int64) error {
+		err = Send(memory.View(), dir, func(file io.Reader, size int64) error {
 			if n, err := sent.ReadFrom(file); err != nil || n != size {
 				t.Errorf("%d bytes (%v), want %d", n, err, size)
 			}
@@ -141,7 +136,7 @@ func TestRoundTrip(t *testing.T) {
 
 func TestEmptyStorage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	require.NoError(t, Create(path, (&mvcc.Memory{}).View(), nil))
+	require.NoError(t, Create(path, (&mvcc.Memory{}).View()))
 	got, err := imported(t, path, 0)
 	require.NoError(t, err)
 	s, err := mvcc.Open(got, mvcc.Options{})
@@ -149,14 +144,14 @@ func TestEmptyStorage(t *testing.T) {
 	assert.EqualValues(t, 1, s.Revision())
 	assert.EqualValues(t, -1, s.Compacted())
 	assert.Zero(t, s.Size())
-	assert.ErrorIs(t, Create(path, (&mvcc.Memory{}).View(), nil), os.ErrExist)
+	assert.ErrorIs(t, Create(path, (&mvcc.Memory{}).View()), os.ErrExist)
 }
 
 // TestBucketsOfEtcd checks the contents of the buckets other than key.
 func TestBucketsOfEtcd(t *testing.T) {
 	_, memory := sample(t, 10)
 	path := filepath.Join(t.TempDir(), "db")
-	require.NoError(t, Create(path, memory.View(), someMembers))
+	require.NoError(t, Create(path, memory.View()))
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
 	require.NoError(t, err)
 	defer func() {
@@ -176,14 +171,11 @@ func TestBucketsOfEtcd(t *testing.T) {
 		return nil
 	})
 	want := []string{
-		`meta "confState"="{\"voters\":[1],\"learners\":[2748],\"auto_leave\":false}"`,
 		`meta "consistent_index"="\x00\x00\x00\x03\x00\x00\x00\x17"`,
 		`meta "finishedCompactRev"="\x00\x00\x00\x00\x00\x00\x00\x04_\x00\x00\x00\x00\x00\x00\x00\x00"`,
 		`meta "scheduledCompactRev"="\x00\x00\x00\x00\x00\x00\x00\x04_\x00\x00\x00\x00\x00\x00\x00\x00"`,
 		`meta "storageVersion"="3.6.0"`,
 		`meta "term"="\x00\x00\x00\x00\x00\x00\x00\x03"`,
-		`members "1"="{\"id\":1,\"peerURLs\":[\"http://127.0.0.1:2380\"],\"name\":\"one\",\"clientURLs\":[\"http://127.0.0.1:2379\"]}"`,
-		`members "abc"="{\"id\":2748,\"peerURLs\":[\"http://127.0.0.2:2380\"],\"isLearner\":true}"`,
 		`cluster "clusterVersion"="3.6.0"`,
 		`auth "authEnabled"="\x01"`,
 		`auth "authRevision"="\x00\x00\x00\x00\x00\x00\x00\x06"`,
@@ -245,7 +237,7 @@ func TestCorruptPages(t *testing.T) {
 	s, memory := sample(t, 200)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	require.NoError(t, Create(path, memory.View(), nil))
+	require.NoError(t, Create(path, memory.View()))
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 	random := rand.New(rand.NewPCG(2, 2))
@@ -280,7 +272,7 @@ func TestCommitFails(t *testing.T) {
 	for _, changes := range []int{10, 10_000} {
 		_, memory := sample(t, changes)
 		path := filepath.Join(t.TempDir(), "db")
-		require.NoError(t, Create(path, memory.View(), nil))
+		require.NoError(t, Create(path, memory.View()))
 		failed := errors.New("no space")
 		_, err := Import(path, 1, func(*mvcc.Batch) error { return failed })
 		assert.ErrorIs(t, err, failed, "%d changes", changes)
@@ -302,14 +294,14 @@ func TestImportLockedFile(t *testing.T) {
 }
 
 // Create writes the database of a view to a new file and syncs it.
-func Create(path string, v mvcc.View, members []*pb.Member) error {
+func Create(path string, v mvcc.View) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("create etcd database: %w", err)
 	}
-	planned, err := plan(v, members)
+	planned, err := plan(v)
 	if err == nil {
-		err = write(syncedFile{f}, v, members, planned)
+		err = write(syncedFile{f}, v, planned)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("create etcd database %s: %w", path, err), os.Remove(path))

@@ -13,7 +13,7 @@ import (
 
 // The caller of Create syncs the directory. Nothing must be left for a later fsync of the file.
 func TestCreateSyncsTheFile(t *testing.T) {
-	create := func(dir string) error { return Create(dir+"/db", (&mvcc.Memory{}).View(), nil) }
+	create := func(dir string) error { return Create(dir+"/db", (&mvcc.Memory{}).View()) }
 	dir, other := t.TempDir(), t.TempDir()
 	require.NoError(t, create(other))
 	want := must.Get(os.ReadFile(other + "/db"))(t)

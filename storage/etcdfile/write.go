@@ -3,13 +3,11 @@ package etcdfile
 import (
 	"bufio"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
@@ -24,16 +22,14 @@ import (
 // Send closes the view as soon as it has read all of it. If send reads less than 20 MiB a second,
 // Send goes ahead into a temporary file in dir, which it deletes when it returns. After an error
 // the view may still be open. On Unix, no file remains after a crash either.
-func Send(
-	v mvcc.View, dir string, members []*pb.Member, send func(file io.Reader, size int64) error,
-) error {
-	planned, err := plan(v, members)
+func Send(v mvcc.View, dir string, send func(file io.Reader, size int64) error) error {
+	planned, err := plan(v)
 	if err != nil {
 		return fmt.Errorf("write etcd database: %w", err)
 	}
 	s := newSpool(dir, planned.size())
 	go func() {
-		err := write(s, v, members, planned)
+		err := write(s, v, planned)
 		v.Close()
 		s.closeWrite(err)
 	}()
@@ -45,8 +41,8 @@ func Send(
 }
 
 // plan returns the layout that the database of a view will have.
-func plan(v mvcc.View, members []*pb.Member) (layout, error) {
-	planned, err := writeNodes(nil, blankView{v}, members)
+func plan(v mvcc.View) (layout, error) {
+	planned, err := writeNodes(nil, blankView{v})
 	if errors.Is(err, mvcc.ErrDamaged) {
 		v.ReportLoss(err)
 	}
@@ -78,13 +74,13 @@ func (v blankView) ScanAll(visit func(key, value []byte) error) error {
 var errLayout = errors.New("the records have changed since they were counted")
 
 // write writes the database of a view. If it fails, out has got less than the planned size.
-func write(out io.Writer, v mvcc.View, members []*pb.Member, planned layout) error {
+func write(out io.Writer, v mvcc.View, planned layout) error {
 	guard := &limitedWriter{out, planned.size() - 1}
 	buffered := bufio.NewWriterSize(guard, partBytes)
 	if _, err := buffered.Write(planned.encode()); err != nil {
 		return err
 	}
-	written, err := writeNodes(buffered, v, members)
+	written, err := writeNodes(buffered, v)
 	if err != nil {
 		return err
 	}
@@ -119,7 +115,7 @@ type writer struct {
 }
 
 // writeNodes writes all that follows the meta pages. If out is nil, it only counts the pages.
-func writeNodes(out io.Writer, v mvcc.View, members []*pb.Member) (layout, error) {
+func writeNodes(out io.Writer, v mvcc.View) (layout, error) {
 	pages := &pageWriter{out: out, next: metaPages}
 	w := &writer{
 		buckets:  map[string]*tree{},
@@ -137,9 +133,7 @@ func writeNodes(out io.Writer, v mvcc.View, members []*pb.Member) (layout, error
 	if err != nil {
 		return layout{}, err
 	}
-	if err := w.describe(meta, members); err != nil {
-		return layout{}, err
-	}
+	w.describe(meta)
 	root, err := w.finish(pages.newTree())
 	return layout{root, pages.next}, err
 }
@@ -210,7 +204,7 @@ func (w *writer) Auth(key string, value []byte) error {
 }
 
 // describe adds the records that describe the whole database.
-func (w *writer) describe(m mvcc.Meta, members []*pb.Member) error {
+func (w *writer) describe(m mvcc.Meta) {
 	enabled := []byte{0}
 	if w.state.Enabled {
 		enabled = []byte{1}
@@ -231,54 +225,10 @@ func (w *writer) describe(m mvcc.Meta, members []*pb.Member) error {
 	if m.Finished >= 0 {
 		records = append(records, record{bucketMeta, keyFinished, encodeRevision(m.Finished)})
 	}
-	conf := confState{}
-	for _, m := range members {
-		value, err := json.Marshal(member{
-			ID:         m.ID,
-			PeerURLs:   m.PeerURLs,
-			IsLearner:  m.IsLearner,
-			Name:       m.Name,
-			ClientURLs: m.ClientURLs,
-		})
-		if err != nil {
-			return err
-		}
-		key := []byte(strconv.FormatUint(m.ID, 16))
-		records = append(records, record{bucketMembers, key, value})
-		if m.IsLearner {
-			conf.Learners = append(conf.Learners, m.ID)
-		} else {
-			conf.Voters = append(conf.Voters, m.ID)
-		}
-	}
-	if len(members) > 0 {
-		value, err := json.Marshal(conf)
-		if err != nil {
-			return err
-		}
-		records = append(records, record{bucketMeta, keyConfState, value})
-	}
 	for _, r := range records {
 		w.putUnsorted(r.bucket, r.key, r.value)
 	}
-	return nil
 }
-
-// member and confState have the JSON format of etcd.
-type (
-	member struct {
-		ID         uint64   `json:"id"`
-		PeerURLs   []string `json:"peerURLs"`
-		IsLearner  bool     `json:"isLearner,omitempty"`
-		Name       string   `json:"name,omitempty"`
-		ClientURLs []string `json:"clientURLs,omitempty"`
-	}
-	confState struct {
-		Voters    []uint64 `json:"voters,omitempty"`
-		Learners  []uint64 `json:"learners,omitempty"`
-		AutoLeave bool     `json:"auto_leave"`
-	}
-)
 
 func encodeUint64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 

@@ -72,7 +72,7 @@ func readAll(file io.Reader, size int64) error {
 func TestFastClientsNeedNoFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newWatchedView(t, 0)
-		require.NoError(t, Send(v, filepath.Join(t.TempDir(), "missing"), nil, readAll))
+		require.NoError(t, Send(v, filepath.Join(t.TempDir(), "missing"), readAll))
 		assert.Equal(t, watchedChanges, v.read, "values that were read")
 	})
 }
@@ -81,13 +81,13 @@ func TestFastClientsNeedNoFile(t *testing.T) {
 // the file alternate.
 func TestSlowClientsHoldNoView(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	require.NoError(t, Create(path, newWatchedView(t, 0), nil))
+	require.NoError(t, Create(path, newWatchedView(t, 0)))
 	want, err := os.ReadFile(path)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		v, dir, start := newWatchedView(t, 0), t.TempDir(), time.Now()
 		var got bytes.Buffer
-		require.NoError(t, Send(v, dir, nil, func(file io.Reader, _ int64) error {
+		require.NoError(t, Send(v, dir, func(file io.Reader, _ int64) error {
 			<-time.After((partsInMemory + 2) * patiencePerPart)
 			_, err := io.CopyN(&got, file, partBytes+1)
 			require.NoError(t, err)
@@ -110,7 +110,7 @@ func TestSendLeavesSpace(t *testing.T) {
 		freeBytes = func(string) int64 { return free }
 		synctest.Test(t, func(t *testing.T) {
 			v := newWatchedView(t, 0)
-			err := Send(v, t.TempDir(), nil, func(file io.Reader, size int64) error {
+			err := Send(v, t.TempDir(), func(file io.Reader, size int64) error {
 				<-v.closed
 				return readAll(file, size)
 			})
@@ -122,7 +122,7 @@ func TestSendLeavesSpace(t *testing.T) {
 func TestSendEndsWithItsClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, gone := newWatchedView(t, 0), errors.New("gone")
-		err := Send(v, t.TempDir(), nil, func(io.Reader, int64) error { return gone })
+		err := Send(v, t.TempDir(), func(io.Reader, int64) error { return gone })
 		assert.ErrorIs(t, err, gone)
 		assert.Less(t, v.read, watchedChanges, "values that were read")
 		select {
@@ -137,15 +137,15 @@ func TestSendEndsWithItsClient(t *testing.T) {
 func TestDamageIsNeverComplete(t *testing.T) {
 	v := newWatchedView(t, 0)
 	v.damage = mvcc.ErrDamaged
-	assert.ErrorIs(t, Send(v, t.TempDir(), nil, readAll), mvcc.ErrDamaged, "a wrong sum")
+	assert.ErrorIs(t, Send(v, t.TempDir(), readAll), mvcc.ErrDamaged, "a wrong sum")
 
 	v = newWatchedView(t, 1)
-	assert.ErrorIs(t, Send(v, t.TempDir(), nil, readAll), mvcc.ErrDamaged, "a lost change")
+	assert.ErrorIs(t, Send(v, t.TempDir(), readAll), mvcc.ErrDamaged, "a lost change")
 	assert.ErrorIs(t, v.reported, mvcc.ErrDamaged, "what the storage was told")
 
 	for _, wrong := range []int{-50_000, 50_000} {
 		v = newWatchedView(t, 0)
 		v.sizeError = wrong
-		assert.ErrorIs(t, Send(v, t.TempDir(), nil, readAll), errLayout, "sizes off by %d", wrong)
+		assert.ErrorIs(t, Send(v, t.TempDir(), readAll), errLayout, "sizes off by %d", wrong)
 	}
 }

@@ -91,9 +91,8 @@ func (s *keySpace) write(path string) {
 	s.save()
 	f, err := os.Create(path)
 	require.NoError(s, err)
-	members := []*pb.Member{{ID: 77, Name: "ours", PeerURLs: []string{"http://127.0.0.1:1"}, ClientURLs: []string{"http://127.0.0.1:2"}}}
 	sum := sha256.New()
-	err = etcdfile.Send(s.memory.View(), s.TempDir(), members, func(file io.Reader, _ int64) error {
+	err = etcdfile.Send(s.memory.View(), s.TempDir(), func(file io.Reader, _ int64) error {
 		_, err := io.Copy(io.MultiWriter(f, sum), file)
 		return err
 	})
