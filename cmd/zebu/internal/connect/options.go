@@ -153,7 +153,7 @@ func (t *Target) setTLS(o *Options, settings client.TLSSettings) (err error) {
 
 // choosePlainAdmins marks the names for which the user has chosen HTTP. It fails if one of them
 // would get a secret although the user has asked for TLS. For an argument that names an AdminServer
-// that is only a warning, because zebu 0.1 allows it.
+// that is only a warning, because the manual allows it.
 //
 // tlsByFlags says that flags or their variables have asked for TLS. Only these count for such
 // arguments, because the properties in the environment are for client ports.
