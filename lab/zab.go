@@ -57,8 +57,8 @@ func (p zabProtocol) Boot(s *Server) Node {
 }
 
 // zabConfig returns a configuration with the given voters.
-func zabConfig(voters []int, version proto.Zxid) *quorum.Config {
-	c := &quorum.Config{Version: version}
+func zabConfig(voters []int) *quorum.Config {
+	c := &quorum.Config{}
 	for _, id := range voters {
 		addr := quorum.PeerAddr{Host: fmt.Sprintf("h%d", id), Quorum: 2888, Election: 3888}
 		c.Members = append(c.Members, quorum.Member{

@@ -164,7 +164,7 @@ func (n *zabNode) Change(voters []int) {
 	if n.leader == nil || !n.serving {
 		return
 	}
-	next := zabConfig(voters, 0)
+	next := zabConfig(voters)
 	if code := n.checkReconfig(next); n.apache && code != proto.OK {
 		n.s.w.refusal()(reconfigError(code))
 		return

@@ -35,7 +35,7 @@ type zabHost struct {
 
 func newZabHost(s *Server) zabHost {
 	if s.Stored == nil {
-		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters(), 0)}
+		s.Stored = &zabDisk{config: zabConfig(s.InitialVoters())}
 	}
 	return zabHost{
 		s:            s,

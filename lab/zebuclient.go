@@ -65,7 +65,7 @@ func (n *zebuNode) Change(voters []int) {
 		refuse("the leader accepts no clients")
 		return
 	}
-	servers, _, _ := strings.Cut(zabConfig(voters, 0).String(), "\nversion")
+	servers, _, _ := strings.Cut(zabConfig(voters).String(), "\nversion")
 	r := proto.ReconfigRequest{CurConfigID: -1}
 	r.NewMembers = []byte(strings.ReplaceAll(servers, "\n", ","))
 	n.submit(n.sessions[0], proto.OpReconfig, r.Append(nil), func(code proto.ErrCode) {

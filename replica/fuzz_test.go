@@ -229,7 +229,7 @@ func (f *fuzzDriver) send(op proto.OpCode, body []byte) {
 	if f.s.pick(32) == 0 {
 		req.Refuse = proto.ErrThrottledOp
 	}
-	if IsWrite(op) || op == proto.OpSync || f.r.Outstanding() > 0 {
+	if IsWrite(op) || op == proto.OpSync || f.r.conns.Outstanding() > 0 {
 		f.r.Submit(c, &req)
 		return
 	}

@@ -76,7 +76,7 @@ func TestLeaderSkipsRequest(t *testing.T) {
 	f.submit(c[1], 1, proto.OpCreate, create("/x", 0))
 	f.pass(leader, 7)
 	f.want(f.commitFrom(leader), "a: close", "b: reply 1 OK 0x3")
-	assert.Zero(t, f.r.Outstanding(), "requests still wait")
+	assert.Zero(t, f.r.conns.Outstanding(), "requests still wait")
 }
 
 // TestRefusalOfEarlierConnection lets another server forward a late write of a session that has

@@ -131,10 +131,10 @@ func TestPipelineKeepsOrder(t *testing.T) {
 	f.submit(c, 4, proto.OpSetData, &proto.SetDataRequest{Path: "/n", Version: 0})
 	f.submit(c, 5, proto.OpSync, &proto.PathRequest{Path: "/n"})
 	f.submit(c, 6, proto.OpPing, nil)
-	require.Equal(t, 4, f.r.Outstanding(), "writes and syncs in flight")
+	require.Equal(t, 4, f.r.conns.Outstanding(), "writes and syncs in flight")
 	f.want(f.commit(),
 		"a: reply 1 OK 0x2", "a: reply 2 NODEEXISTS 0x3", "a: reply 3 OK 0x3", "a: reply 4 OK 0x4", "a: reply 5 OK 0x4", "a: reply -2 OK 0x4")
-	require.Zero(t, f.r.Outstanding(), "writes and syncs in flight after the commit")
+	require.Zero(t, f.r.conns.Outstanding(), "writes and syncs in flight after the commit")
 }
 
 func TestSyncWithNothingOutstanding(t *testing.T) {

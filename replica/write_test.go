@@ -138,7 +138,7 @@ func TestCountsOfTransactions(t *testing.T) {
 		} {
 			require.NoError(f.t, f.r.planForwarded(-1, &req, nil))
 		}
-		assert.Equal(f.t, 6, f.r.Outstanding(), "outstanding")
+		assert.Equal(f.t, 6, f.r.conns.Outstanding(), "outstanding")
 		f.commit()
 		assert.Equal(f.t, want, f.r.Counts(), "counts")
 	}
@@ -290,7 +290,7 @@ func TestManyOutstandingWritesAreAnsweredInOrder(t *testing.T) {
 		f.submit(c, i, proto.OpSetData, setDataOf("/"))
 		want = append(want, fmt.Sprintf("a: reply %d OK %v", i, f.r.Proposed()))
 	}
-	assert.Equal(f.t, len(want), f.r.Outstanding(), "writes in flight")
+	assert.Equal(f.t, len(want), f.r.conns.Outstanding(), "writes in flight")
 	f.want(f.commit(), want...)
 	f.submit(c, 1, proto.OpPing, nil)
 	assert.True(f.t, f.r.HasReadyRequests(), "a read waits for no write")
