@@ -55,6 +55,9 @@ func TestConsoleUndoesDeletionAfterSnapshotSync(t *testing.T) {
 	stop := launch(2)
 	const key = `{"key":"aw==","value":"dg=="}` // k=v
 	postUntil(t, etcdPort(2), "/v3/kv/put", key, "revision")
+	for i := range 2 { // a member that is still empty would not vote without the third
+		postUntil(t, etcdPort(i), "/v3/kv/range", `{"key":"aw=="}`, "dg==")
+	}
 	stop()
 	postUntil(t, etcdPort(0), "/v3/kv/put", key, "revision")
 	launch(2)

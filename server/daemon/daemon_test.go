@@ -28,7 +28,10 @@ func start(t *testing.T, o Options) (stop func()) {
 		assert.NoError(t, d.Run(ctx))
 	})
 	t.Cleanup(running.Wait)
-	return cancel
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // TestTakenHTTPPorts checks that a server serves clients even if its HTTP ports are in use.
