@@ -279,8 +279,9 @@ func (c *cache) applyData(ctx context.Context, p string, o outcome[partValue]) e
 	if o.err == nil {
 		c.put(Node{p, o.value.node.data, *o.value.node.stat})
 	}
-	if errors.Is(o.err, zk.ErrNoAuth) {
-		c.remove(p) // its copy may be outdated, and it has no watch
+	// The copy may be outdated. But without its root, a cache would lose all nodes for good.
+	if errors.Is(o.err, zk.ErrNoAuth) && (p != c.root || c.depth == 0) {
+		c.remove(p)
 	}
 	if !errors.Is(o.err, zk.ErrNoNode) {
 		return o.err

@@ -257,7 +257,33 @@ func TestCacheDropsANodeThatItMayNoLongerRead(t *testing.T) {
 	k := NewChildrenCache(client(t), dir, func(change Change) { changes <- change })
 	defer k.Close()
 	require.Equal(t, Added, receive(t, changes, "the node").Type)
+	single := NewNodeCache(client(t), dir+"/a", func(change Change) { changes <- change })
+	defer single.Close()
+	require.Equal(t, Added, receive(t, changes, "the node by itself").Type)
 	must.Get(c.multi(ctx, &zk.DeleteRequest{Path: dir + "/a", Version: -1},
 		&zk.CreateRequest{Path: dir + "/a", Acl: zk.WorldACL(zk.PermAdmin)}))(t)
-	assert.Equal(t, Removed, receive(t, changes, "the removal").Type)
+	for range 2 {
+		assert.Equal(t, Removed, receive(t, changes, "the removal").Type)
+	}
+}
+
+func TestChildrenOutlastAnUnreadableDirectory(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, reported := testContext(t), uniquePath(t), client(t), make(changes, 10)
+	fill(t, c, dir, 2, nil, func(i int) string { return fmt.Sprint(i) })
+	k := NewChildrenCache(client(t), dir, reported.record)
+	defer k.Close()
+	reported.expect(t, "added "+dir+"/0=", "added "+dir+"/1=")
+	permit := func(perms int32) {
+		must.Get(retry(ctx, c, func(conn *zk.Conn) (*zk.Stat, error) {
+			return conn.SetACL(dir, zk.WorldACL(perms), -1)
+		}))(t)
+	}
+	permit(zk.PermAll &^ zk.PermRead)
+	k.markDirty(dir, data) // as after the loss of a session
+	must.Get(c.multi(ctx, &zk.SetDataRequest{Path: dir + "/1", Data: []byte("x"), Version: -1}))(t)
+	reported.expect(t, "updated "+dir+"/1=x")
+	permit(zk.PermAll)
+	require.NoError(t, c.ensure(ctx, dir+"/2"))
+	reported.expect(t, "added "+dir+"/2=")
 }
