@@ -4,7 +4,8 @@ package recipes
 //
 // Changes appear in the copy soon, and the last state always does. States that are replaced quickly
 // may be skipped. The copy survives the loss of connections, sessions and servers. While no server
-// can be reached, it stays unchanged, however old it is.
+// can be reached, it stays unchanged, however old it is. A node that the client may no longer read
+// is removed. No watch reports a change of its ACL, so only a new cache finds it again.
 type NodeCache struct{ *cache }
 
 // NewNodeCache returns a cache of the node at path. One goroutine calls the functions with every

@@ -137,7 +137,8 @@ func TestHistoryOfZnodesNeedsAnAdministrator(t *testing.T) {
 	f.put("/a", "")
 	f.want(byAddress, "znode/get", object{"path": "/a"}, 200, "!watches")
 	for _, name := range []string{"znode/history", "znode/restore"} {
-		f.want(byAddress, name, named("/a"), 403, "needs an administrator", `"signIn":"znode"`)
+		f.want(byAddress, name, named("/a"), 403, hasOldValues, "needs an administrator",
+			`"signIn":"znode"`)
 	}
 	f.want(byAddress, "etcd/history", named("/a"), 200)
 }
