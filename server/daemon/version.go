@@ -10,7 +10,7 @@ import (
 
 const (
 	// Version is the version of zebu and of its packages.
-	Version = "0.9.0"
+	Version = "0.10.0"
 	// ZooKeeperVersion is the version that ZooKeeper's clients see
 	// (docs/protocol/administration.md#four-letter-words).
 	ZooKeeperVersion = "3.9.5"
