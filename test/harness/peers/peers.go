@@ -33,7 +33,7 @@ type Java struct {
 // start dozens of them.
 var smallVM = []string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}
 
-// Apache39 returns Apache ZooKeeper 3.9.5.
+// Apache39 returns Apache ZooKeeper 3.9.7.
 func Apache39(ctx context.Context) (*Java, error) {
 	java, err := lookPath("java", "Apache ZooKeeper 3.9", "default-jdk-headless")
 	if err != nil {
@@ -44,7 +44,7 @@ func Apache39(ctx context.Context) (*Java, error) {
 		return nil, err
 	}
 	return &Java{
-		name:      "apache-3.9.5",
+		name:      "apache-3.9.7",
 		java:      java,
 		classPath: ClassPath(jars),
 		Options:   smallVM,
