@@ -36,7 +36,16 @@ func propertiesText(data []byte) (_ []byte, marked bool, err error) {
 	if marked || bytes.HasPrefix(data, text) {
 		return text, marked, nil
 	}
-	return []byte(EscapeNonASCII(string(text))), false, nil
+	text = []byte(EscapeNonASCII(string(text)))
+	// A line in another encoding is decoded to such a key. It may contain a password.
+	props, _ := parseProperties(text)
+	for _, p := range props {
+		if key, _ := visibleText(p.key); hasHighByte(key) {
+			return nil, false, fmt.Errorf("the file is UTF-16, but line %d is in another encoding, "+
+				"or its key is not ASCII: correct that line", p.line)
+		}
+	}
+	return text, false, nil
 }
 
 // EscapeNonASCII replaces the characters in lines of a properties file that are not ASCII with \u

@@ -186,3 +186,23 @@ func TestSavedMyID(t *testing.T) {
 		}
 	}
 }
+
+// Each pair of the appended bytes is a valid character, so the line could pass as an unknown key.
+func TestLineAppendedToUTF16(t *testing.T) {
+	const line = "ssl.keyStore.password=secret"
+	little := utf16le("dataDir=/srv/zk\r\nclientPort=2181\r\n")
+	big := "\xfe\xff\x00" + little[2:len(little)-1]
+	for _, text := range []string{
+		little + line,
+		little + line + "\r\n" + utf16le("tickTime=5\r\n")[2:],
+		little + "# " + line + "\r\n" + utf16le("tickTime=5\r\n"),
+		big + line + "\r\n",
+	} {
+		_, err := loadText(t, text, Options{})
+		require.ErrorContains(t, err, "line 3 is in another encoding, or its key is not ASCII")
+		assert.NotRegexp(t, `[^\n -~]|\\u`, err.Error(), "the line must not be printed")
+	}
+	for _, text := range []string{big, little + utf16le("# größer\r\ntickTime=5\r\n")} {
+		assert.Equal(t, "/srv/zk", mustLoad(t, text, Options{}).DataDir)
+	}
+}
