@@ -28,6 +28,7 @@ func failCalls(t *testing.T, errno unix.Errno, calls ...uint32) {
 	_, _, failure := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER,
 		uintptr(unsafe.Pointer(&program)))
 	if failure != 0 {
+		require.Empty(t, os.Getenv("CI"), "no seccomp filters: %v", failure)
 		t.Skipf("no seccomp filters: %v", failure)
 	}
 }

@@ -5,6 +5,7 @@ package powercut
 import (
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -25,7 +26,7 @@ const quickFailures = 8
 func Sweep(t *testing.T, c Command) {
 	t.Helper()
 	if err := skipSyncs(); err != nil {
-		t.Skipf("needs seccomp: %v", err)
+		skip(t, "seccomp", err)
 	}
 	root, err := filepath.EvalSymlinks(c.Dir)
 	require.NoError(t, err)
@@ -160,7 +161,7 @@ func (s *sweep) run(failAt int, cutsPower bool) *run {
 	}
 	err := intercept(s.Dir, func() { r.err = s.Run(r.note) }, r.before)
 	if isUnsupported(err) {
-		s.t.Skipf("needs seccomp notifications of Linux 5.19: %v", err)
+		skip(s.t, "seccomp notifications of Linux 5.19", err)
 	}
 	require.NoError(s.t, err)
 	r.state.Done = r.err == nil
@@ -213,4 +214,13 @@ func (r *run) cutPower(where string) {
 		cause := fmt.Sprintf("%sa power cut at %s that keeps %s", r.failure, where, what)
 		r.cuts = append(r.cuts, r.unseen(r.state, images[what], cause)...)
 	}
+}
+
+// skip ends a test that the kernel cannot run. On CI, that is a failure.
+func skip(t *testing.T, needs string, err error) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatalf("needs %s: %v", needs, err)
+	}
+	t.Skipf("needs %s: %v", needs, err)
 }
