@@ -2,17 +2,13 @@ package peers
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/prometheus/procfs"
 )
 
 // SocketBytes returns the data in the send and receive queues of a process's TCP sockets. A
 // container's memory limit includes it, and resident memory does not. It needs Linux.
-func SocketBytes(pid int) (int64, error) { return SocketBytesUpTo(pid, math.MaxInt64) }
-
-// SocketBytesUpTo is like [SocketBytes], but counts at most maxReceived of each receive queue.
-func SocketBytesUpTo(pid int, maxReceived uint64) (n int64, err error) {
+func SocketBytes(pid int) (n int64, err error) {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, err
@@ -34,7 +30,7 @@ func SocketBytesUpTo(pid int, maxReceived uint64) (n int64, err error) {
 	v6, _ := network.NetTCP6()  //nolint:staticcheck // the same; the kernel may lack IPv6
 	for _, s := range append(v4, v6...) {
 		if name := fmt.Sprintf("socket:[%d]", s.Inode); isOwn[name] {
-			n += int64(s.TxQueue + min(s.RxQueue, maxReceived))
+			n += int64(s.TxQueue + s.RxQueue)
 			delete(isOwn, name) // a list that changes can repeat a socket
 		}
 	}

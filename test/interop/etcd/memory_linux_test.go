@@ -32,15 +32,24 @@ import (
 const (
 	// The keys have more values than fit into memory. The tree has one znode of valueBytes.
 	valueBytes, valueCount = 1_000_000, 300
-	// plannedMemory follows docs/sizing.md for that data.
-	plannedMemory = 2*valueBytes + 200_000_000
 	// plannedSocket is what the manual adds for each slow reader.
 	plannedSocket = 250_000
-	// plannedReceiveBuffer is the net.ipv4.tcp_rmem that plannedMemory covers. The manual adds
-	// what a kernel allows beyond it.
-	plannedReceiveBuffer = 6 << 20
-	largeWriters         = 8
+	largeWriters  = 8
 )
+
+// plannedMemory follows docs/sizing.md for that data and this kernel.
+func plannedMemory(t *testing.T) int {
+	text, err := os.ReadFile("/proc/sys/net/ipv4/tcp_rmem")
+	require.NoError(t, err)
+	var least, initial, most int
+	_, err = fmt.Sscan(string(text), &least, &initial, &most)
+	require.NoError(t, err)
+	planned := 2*valueBytes + 200_000_000
+	if most > 6<<20 {
+		planned += 30_000_000
+	}
+	return planned
+}
 
 // memoryLimit kills servers that exceed a limit, as the kernel does in a container. It counts
 // the memory that the kernel cannot reclaim: anonymous pages and socket queues. A cgroup would need
@@ -121,7 +130,7 @@ func (l *memoryLimit) measureSockets(ctx context.Context) {
 		pids := slices.Clone(l.pids)
 		l.mu.Unlock()
 		for _, pid := range pids {
-			n, _ := peers.SocketBytesUpTo(pid, plannedReceiveBuffer) // it may have been killed
+			n, _ := peers.SocketBytes(pid) // the member may have been killed
 			l.queued.Store(pid, int(n))
 		}
 	}
@@ -201,7 +210,7 @@ func listProvidersSlowly(t *testing.T, limit *memoryLimit, m *peers.Member) {
 
 func TestMembersStayWithinPlannedMemory(t *testing.T) {
 	level.NeedLong(t)
-	limit := newMemoryLimit(t, plannedMemory)
+	limit := newMemoryLimit(t, plannedMemory(t))
 	e := peertest.NewEmptyEnsemble(t, "tickTime=2000", "initLimit=30", "syncLimit=30",
 		"etcd.quotaBytes=8000000000", "maxClientCnxns=0")
 	e.Properties = slices.Clone(peertest.Properties)
