@@ -16,19 +16,18 @@ after a failure. Each finding includes a recommended action.
 
 The command checks versions, quorum, lag, elections, clocks, fsync times, disk
 usage, limits, large nodes, nodes with many watchers, settings that differ between
-the servers, AdminServers that are exposed to other hosts, Kafka's migration to
-KRaft, and whether ClickHouse is offered the ClickHouse Keeper extensions
-(zebu.keeper). With --config, it also reports how zebu would treat that zoo.cfg
-differently, and whether the ensemble is ready to migrate.
+the servers, Kafka's migration to KRaft, and whether ClickHouse is offered the
+ClickHouse Keeper extensions (zebu.keeper). With --config, it also reports how zebu
+would treat that zoo.cfg differently, and whether the ensemble is ready to migrate.
 
-Settings that fail the checklist in docs/production.md, such as forceSync=no, are
-notes. With --production, they are warnings.
+Findings of the checklist in docs/production.md, such as forceSync=no or an open ACL
+of /, are notes. With --production, they are warnings.
 
 The command opens a session on each server, and reads the sizes and ACLs of nodes
 from one. It does not modify any node. It uses the four-letter words srvr, mntr
-and conf. Clocks, clients and watched paths come from the AdminServers or the local
-socket: run the command on a server's host as root, or pass the credentials of super
-with --auth. It reports the checks that it had to skip.
+and conf. Clients and watched paths come from the AdminServers or the local socket:
+run the command on a server's host as root, or pass the credentials of super with
+--auth. It reports the checks that it had to skip.
 
 ` + serversHelp + `
 

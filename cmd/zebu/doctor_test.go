@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -29,7 +28,7 @@ func TestDoctor(t *testing.T) {
 		{nil, 0, "does not allow conf, mntr\n  Add these commands"},
 		{nil, 0, "connections per client not checked: it has no AdminServer"},
 		{nil, 0, "it has no AdminServer"},
-		{nil, 0, "Problems: 0. Warnings: 0. Notes: 5. Nodes examined: 4."},
+		{nil, 0, "Problems: 0. Warnings: 0. Notes: 6. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},
 		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 0, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
@@ -53,7 +52,7 @@ func TestDoctor(t *testing.T) {
 	var report doctor.Report
 	err := json.Unmarshal([]byte(out), &report)
 	require.NoError(t, err, "out: %s", out)
-	assert.Len(t, report.Findings, 5, "out: %s", out)
+	assert.Len(t, report.Findings, 6, "out: %s", out)
 }
 
 func TestDoctorAsksServerForItsSettings(t *testing.T) {
@@ -67,14 +66,12 @@ func TestDoctorAsksServerForItsSettings(t *testing.T) {
 }
 
 func TestDoctorReportsOpenRootACL(t *testing.T) {
-	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.serverAddress=127.0.0.1\n" +
-		"admin.serverPort=0\nzebu.admin.anonymous=deny\nzebu.admin.superOnly="
-	for _, superOnly := range []bool{false, true} {
-		addr := startServer(t, 1, fmt.Sprint(lines, superOnly, "\n")).Await(t, `--server (\S+)\n`)[1]
-		out, _ := run(t, "doctor", "--production", "--timeout=1m", addr)
-		assert.Equal(t, !superOnly, strings.Contains(out, "superOnly is not true"), out)
-		run(t, "cli", "-server", addr, "setAcl", "/", "world:anyone:cdrw")
-		out, _ = run(t, "doctor", "--production", "--timeout=1m", addr)
-		assert.NotContains(t, out, "superOnly is not true")
-	}
+	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.enableServer=false\n"
+	const finding = "WARNING: production\n  - any client can change the ACL of /\n"
+	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
+	out, _ := run(t, "doctor", "--production", "--timeout=1m", addr)
+	assert.Contains(t, out, finding)
+	run(t, "cli", "-server", addr, "setAcl", "/", "world:anyone:cdrw")
+	out, _ = run(t, "doctor", "--production", "--timeout=1m", addr)
+	assert.NotContains(t, out, "the ACL of /")
 }

@@ -25,7 +25,6 @@ const (
 	DataDirKey    = "dataDir"
 	DataLogDirKey = "dataLogDir"
 	CompactionKey = "etcd.autoCompactionRetention"
-	SuperOnlyKey  = conf.SuperOnlyKey
 )
 
 const moveData = "The operating system deletes files there. Move the data to a directory such as " +
@@ -43,13 +42,6 @@ var rows = []Row{
 		Problem: "skipACL is yes",
 		Remedy:  "Every client can read and change all nodes. Remove the setting.",
 		fails:   func(c *conf.Config) bool { return c.Tree.SkipACL && !c.Etcd.Member },
-	},
-	{
-		Key:     SuperOnlyKey,
-		Problem: "zebu.admin.superOnly is not true, and any client can change the ACL of /",
-		Remedy: "A client can make itself an administrator. Set zebu.admin.superOnly=true, or " +
-			"remove the admin permission (a) from world:anyone on / and check the other entries.",
-		fails: func(c *conf.Config) bool { return c.Admin.Enabled && !c.Admin.SuperOnly },
 	},
 	{
 		Key:     "zebu.session.derivedPasswords",

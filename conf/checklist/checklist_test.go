@@ -28,7 +28,6 @@ func TestUnfit(t *testing.T) {
 		"admin.serverAddress=127.example.com":  "",
 		noAdmin + provider:                     "",
 		noAdmin + provider + "metricsProvider.httpHost=localhost": metrics,
-		"zebu.admin.superOnly=false":                              SuperOnlyKey,
 		"zebu.session.derivedPasswords=true":                      "zebu.session.derivedPasswords",
 		"dataDir=/tmp/zookeeper":                                  "dataDir",
 		"dataLogDir=/data/../dev/shm":                             "dataLogDir",

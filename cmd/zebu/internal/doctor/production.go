@@ -16,6 +16,9 @@ const productionCheck = "production"
 var (
 	sharedMachine = rule{Note, productionCheck,
 		"One failure can stop the ensemble. Run each voter on a separate host."}
+	openRoot = rule{Note, productionCheck, "One client can lock all others out, or with " +
+		"zebu.admin.superOnly=false make itself an administrator. Remove the admin permission " +
+		"(a), as in 'zebu cli setAcl / world:anyone:cdrw', and check the other entries."}
 	settingsUnseen = rule{Note, "skipped", "For the checklist in docs/production.md, run the " +
 		"command on each server's host, or add --config."}
 )
@@ -31,7 +34,7 @@ func isOnChecklist(f Finding) bool {
 func (all *findings) checkProduction(state *State) {
 	reported := map[string]bool{}
 	add := func(who string, row checklist.Row) {
-		if state.matters(row) {
+		if row.Key != checklist.CompactionKey || !state.isCompacted() {
 			all.add(rule{Note, productionCheck, row.Remedy}, "%s: %s", who, row.Problem)
 		}
 		reported[row.Key] = true
@@ -59,6 +62,9 @@ func (all *findings) checkProduction(state *State) {
 	if n := len(state.Servers) - recorded; n > 0 && !state.HasSettings {
 		all.add(settingsUnseen, "the settings of %s are unknown", journal.Count(n, "server"))
 	}
+	if slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.rootIsOpen }) {
+		all.add(openRoot, "any client can change the ACL of /")
+	}
 	all.checkMachines(state.Servers)
 }
 
@@ -67,17 +73,6 @@ func serverName(e journal.Entry) string {
 		return "the server"
 	}
 	return fmt.Sprint("server ", e.Server)
-}
-
-// matters reports whether a setting is a risk with the ensemble's current data.
-func (state *State) matters(row checklist.Row) bool {
-	switch row.Key {
-	case checklist.CompactionKey:
-		return !state.isCompacted()
-	case checklist.SuperOnlyKey:
-		return slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.rootIsOpen })
-	}
-	return true
 }
 
 // isCompacted reports whether a client has compacted the history of the etcd keys.
