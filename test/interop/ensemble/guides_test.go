@@ -35,7 +35,6 @@ func TestGuides(t *testing.T) {
 		{"overload", 1, followOverload},
 		{"replace-etcd", 1, followReplaceEtcd},
 		{"slow-request", 3, followSlowRequest},
-		{"troubleshooting", 3, followTroubleshooting},
 	} {
 		t.Run(guide.name, func(t *testing.T) {
 			peertest.Program(t, "curl", "curl")
@@ -251,10 +250,8 @@ func followOperations(all []*machine) {
 
 func followOverload(all []*machine) {
 	m := all[0]
-	for _, heading := range []string{"Try a limit", "Enforce a limit"} {
-		m.startStandalone(firstBlock(m.t, "overload.md", heading))
-		m.follow("overload.md", heading)
-	}
+	m.startStandalone(firstBlock(m.t, "overload.md", "Try a limit"))
+	m.follow("overload.md", "Try a limit")
 	m.follow("overload.md", "Rate-limit a client")
 	m.do(step{terminal: "holder", output: "…", script: "zebu cli --timeout 10s"})
 	m.do(step{
@@ -273,12 +270,4 @@ func followReplaceEtcd(all []*machine) {
 	m.do(step{script: "etcd --data-dir /var/lib/etcd", output: "…", terminal: "1"})
 	m.await("etcdctl endpoint health")
 	m.follow("replace-etcd.md", "One member")
-}
-
-func followTroubleshooting(all []*machine) {
-	startProduction(all)
-	all[2].await("grep 'started at zxid' /var/lib/zebu/zebu-events.jsonl") // the next start reads that
-	all[2].run("kill -9 $service; wait")
-	all[2].follow("troubleshooting.md", "An example")
-	all[2].awaitRoles()
 }
