@@ -81,8 +81,8 @@ func TestInvocations(t *testing.T) {
 		{"server --log-format xml", exit.Invalid, "--log-format xml: expected console or json"},
 		{"config check -o xml", exit.Invalid, "--output xml: expected text or json"},
 		{"config default", 0, "clientPort=2181\n"},
-		{"version", 0, "ZooKeeper version told to clients: 3.9.5\n"},
-		{"--version", 0, "ZooKeeper version told to clients: 3.9.5\n"},
+		{"version", 0, "ZooKeeper version told to clients: 3.9.7\n"},
+		{"--version", 0, "ZooKeeper version told to clients: 3.9.7\n"},
 		{"server --help", 0, "zebu server /etc/zookeeper/zoo.cfg"},
 	} {
 		t.Run(c.args, func(t *testing.T) {

@@ -13,7 +13,7 @@ const (
 	Version = "0.10.0"
 	// ZooKeeperVersion is the version that ZooKeeper's clients see
 	// (docs/protocol/administration.md#four-letter-words).
-	ZooKeeperVersion = "3.9.5"
+	ZooKeeperVersion = "3.9.7"
 )
 
 // reportedVersion returns the version for reports. The build time is that of the commit, if the
