@@ -34,7 +34,7 @@ func TestArchive(t *testing.T) {
 	needInstalled(t, "groff")
 	dir := t.TempDir()
 	run(t, "tar", "-xzf", built(t, "*.tar.gz"), "-C", dir, "--strip-components=1")
-	contains(t, run(t, dir+"/bin/zkServer.sh", "version"), "zebu "+version(t), "3.9.5")
+	contains(t, run(t, dir+"/bin/zkServer.sh", "version"), "zebu "+version(t), "3.9.7")
 	contains(t, run(t, dir+"/bin/zebu", "--version"), "zebu "+version(t))
 	run(t, dir+"/bin/zebu", "config", "check", "--other-machine", dir+"/conf/zoo_sample.cfg")
 	requireLicenses(t, dir+"/bin/zebu", dir+"/LICENSES.txt")

@@ -30,7 +30,7 @@ func TestImageDefaults(t *testing.T) {
 	for healthCheck, want := range map[string]string{
 		"./bin/zkServer.sh status":                         "Mode: standalone",
 		"nc -z localhost 2181 && echo open":                "open",
-		"echo srvr | nc -w 60 localhost 2181":              "3.9.5-zebu." + version(t) + ",",
+		"echo srvr | nc -w 60 localhost 2181":              "3.9.7-zebu." + version(t) + ",",
 		"wget -q -O - http://localhost:8080/commands/ruok": "ruok",
 		"curl -fsS http://localhost:8080/commands/ruok":    "ruok",
 		"zebu status": "standalone",
