@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -65,7 +66,17 @@ func rawCases() []rawCase {
 		{
 			name:            "delete-container-op",
 			run:             rawInternalOp(proto.OpDeleteContainer, str("/reap")),
-			knownDifference: "Apache lets any client delete without a permission check; zebu treats 20 as unknown",
+			knownDifference: "zebu answers UNIMPLEMENTED before it closes the connection; Apache only closes it",
+		},
+		{
+			name:            "long-multi-read",
+			run:             rawLongMultiRead,
+			knownDifference: "Apache refuses more than 1,000 operations; zebu limits only the reply",
+		},
+		{
+			name:            "malformed-quota",
+			run:             rawMalformedQuota,
+			knownDifference: "Apache refuses the write; zebu ignores what it cannot parse",
 		},
 	}
 	return cases
@@ -408,6 +419,18 @@ func rawNegativeVector(x *rawRun) {
 func rawMultiReadOfWrites(x *rawRun) {
 	w := x.session()
 	x.exchange(w, "write", proto.OpMultiRead, peertest.EncodeMulti(peertest.EncodeMultiOp(proto.OpSetData, &proto.SetDataRequest{Path: "/mr", Version: -1})))
+}
+
+func rawLongMultiRead(x *rawRun) {
+	read := peertest.EncodeMultiOp(proto.OpGetData, &proto.PathWatchRequest{Path: "/none"})
+	x.exchange(x.session(), "1001 reads", proto.OpMultiRead, peertest.EncodeMulti(slices.Repeat(read, 1001)))
+}
+
+func rawMalformedQuota(x *rawRun) {
+	w := x.session()
+	for _, path := range []string{"/zookeeper/quota/mq", "/zookeeper/quota/mq/zookeeper_limits"} {
+		x.exchange(w, "create "+path, proto.OpCreate, &proto.CreateRequest{Path: path, Data: []byte("count=x"), ACL: peertest.OpenACL})
+	}
 }
 
 func rawSASLNull(x *rawRun) {

@@ -198,7 +198,7 @@ func TestDifferencesByRelease(t *testing.T) {
 // TestFirstReleasesOfSettings looks for each setting's name in the classes of old releases.
 func TestFirstReleasesOfSettings(t *testing.T) {
 	level.NeedLong(t)
-	newest := classText(t, "3.9.5")
+	newest := classText(t, "3.9.7")
 	for version := range strings.SplitSeq(*comparedReleases, ",") {
 		classes := classText(t, version)
 		for _, v := range conf.Default().Values() {

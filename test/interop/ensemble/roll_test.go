@@ -91,7 +91,7 @@ func roll(t *testing.T, kinds []string, end func(*peertest.Ensemble, int)) {
 // awaitApplied waits until each member has applied all transactions that were committed before the
 // call. Tests with load call it before they stop a server.
 //
-// When ZooKeeper 3.9.5 loses its leader, it replays its log without waiting for its
+// When ZooKeeper 3.9 loses its leader, it replays its log without waiting for its
 // CommitProcessor. If that still has a backlog, the server can exit with "Committed proposal cached
 // out of order".
 func awaitApplied(e *peertest.Ensemble) {

@@ -50,7 +50,7 @@ func TestGoClientEnsembleSuite(t *testing.T) {
 	want := []string{"BasicCluster", "ClientClusterFailover", "NoQuorum", "RecurringReAuthHang", "Reconfig"}
 	cmd := exec.CommandContext(t.Context(), "go", "test", ".", "-vet=off", "-count=1", "-v", "-run=^TestIntegration_("+strings.Join(want, "|")+")$")
 	cmd.Dir = goClientSource(t)
-	cmd.Env = suiteEnv(t, "ZK_VERSION=3.9.5") // required by the reconfiguration tests
+	cmd.Env = suiteEnv(t, "ZK_VERSION=3.9.7") // required by the reconfiguration tests
 	out, err := peertest.RunSuite(t, cmd)
 	passed := strings.Count(out, "\n--- PASS: TestIntegration")
 	if err != nil || passed != len(want) {
@@ -128,7 +128,7 @@ func TestKazooEnsembleSuite(t *testing.T) {
 			}
 			cmd := exec.CommandContext(t.Context(), python, args...)
 			cmd.Dir = t.TempDir()
-			cmd.Env = suiteEnv(t, "ZOOKEEPER_VERSION=3.9.5", fmt.Sprintf("ZOOKEEPER_PORT_OFFSET=%d", peertest.FreePorts(t, 30)))
+			cmd.Env = suiteEnv(t, "ZOOKEEPER_VERSION=3.9.7", fmt.Sprintf("ZOOKEEPER_PORT_OFFSET=%d", peertest.FreePorts(t, 30)))
 			out, err := peertest.RunSuite(t, cmd)
 			summary := regexp.MustCompile(`(?m)^(FAILED|ERROR) .*|^.*\d+ passed.*`).FindAllString(out, -1)
 			if err != nil {
