@@ -47,8 +47,7 @@ func startTLSServer(t *testing.T, m peers.Factory, trusted []*ca.Pair, lines ...
 			"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
 			"ssl.keyStore.location=" + filepath.Join(s.files, combinedFile),
 			"ssl.trustStore.location=" + filepath.Join(s.files, ca.TrustFile), "ssl.trustStore.type=PEM",
-			"ssl.enabledProtocols=TLSv1.2,TLSv1.3", "X509AuthenticationProvider.superUser=CN=root",
-			"maxSessionTimeout=60000",
+			"X509AuthenticationProvider.superUser=CN=root", "maxSessionTimeout=60000",
 		}, lines...),
 	})
 	// ZooKeeper opens this port after the plain one, and may not answer while it starts.

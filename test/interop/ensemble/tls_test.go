@@ -29,10 +29,10 @@ func replaceFile(t *testing.T, m *peertest.Member, name string, data []byte) str
 	return path
 }
 
-// setKeyStore gives a member a certificate for a host. It returns the property that names the file.
-func setKeyStore(t *testing.T, m *peertest.Member, authority *ca.Pair, host string) string {
+// setKeyStore gives a member a certificate for hosts. It returns the property that names the file.
+func setKeyStore(t *testing.T, m *peertest.Member, authority *ca.Pair, hosts ...string) string {
 	t.Helper()
-	cert := certstest.Member(t, authority, host)
+	cert := certstest.Member(t, authority, hosts...)
 	key, err := cert.KeyPEM()
 	require.NoError(t, err)
 	path := replaceFile(t, m, "own.pem", append(cert.CertPEM(), key...))
@@ -48,11 +48,13 @@ func setTrustStore(t *testing.T, m *peertest.Member, authorities ...*ca.Pair) st
 	return "zookeeper.ssl.quorum.trustStore.location=" + replaceFile(t, m, "trusted.pem", text)
 }
 
-// issueCertificates gives all members certificates for their hosts, and returns the authority.
+// issueCertificates gives all members certificates for their hosts, and returns the authority. They
+// also have the source address of all connections, because ZooKeeper compares them with that.
 func issueCertificates(e *peertest.Ensemble) *ca.Pair {
 	root := certstest.Authority(e.T, "root")
 	for _, m := range e.Members {
-		m.Properties = append(m.Properties, setKeyStore(e.T, m, root, m.Host), setTrustStore(e.T, m, root))
+		keyStore := setKeyStore(e.T, m, root, m.Host, "127.0.0.1")
+		m.Properties = append(m.Properties, keyStore, setTrustStore(e.T, m, root))
 	}
 	return root
 }
@@ -96,6 +98,8 @@ func TestMixedTLS(t *testing.T) {
 			enableObserverMasters(e)
 			issueCertificates(e)
 			e.Lines = append(append(e.Lines, strictTLS...), "ssl.quorum.enabledProtocols="+tt.protocol)
+			// Without this, ZooKeeper connects with only the cipher suites of TLS 1.2.
+			e.Lines = append(e.Lines, "ssl.quorum.protocol="+tt.protocol)
 			e.Properties = append(e.Properties, "zookeeper.forceSnapshotSync=true")
 			e.StartWithLeader(3)
 			awaitObserverMaster(e, e.Member(4))

@@ -31,6 +31,7 @@ func suiteEnv(t *testing.T, more ...string) []string {
 		shims, err := filepath.Abs("shims")
 		require.NoError(t, err)
 		env = append(env, "ZOOKEEPER_BIN_PATH="+shims, "ZOOKEEPER_CLASSPATH="+peertest.Apache39(t).ClassPath())
+		env = append(env, "JAVA_TOOL_OPTIONS=-Dzookeeper.fips-mode=false") // permits DIGEST-MD5
 	} else {
 		dist, err := filepath.Abs("../../../dist")
 		require.NoError(t, err)
