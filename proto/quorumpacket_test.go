@@ -128,3 +128,8 @@ func TestExtensions(t *testing.T) {
 		}
 	}
 }
+
+// A learner would take the bytes after the version for extensions.
+func TestLeaderWithoutExtensionsSendsNoEnsemble(t *testing.T) {
+	assert.Empty(t, Extensions(0).AppendEnsemble(nil, 1<<20, "id", "lineage"))
+}

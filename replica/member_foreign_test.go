@@ -99,3 +99,44 @@ func TestMemberStopsServingReadsWhenItsEnsembleIsReplaced(t *testing.T) {
 	assert.Equal(t, replica.Exclusions{Superseded: true, SupersededBy: 2}, n.Exclusions(),
 		"exclusions")
 }
+
+// After a restore, a member that has missed it must not depose the leader again and again. It says
+// its epoch on the link. ZooKeeper does so only in its vote, and does not stay outside by itself.
+func TestLeaderRefusesLearnerFromALaterEpoch(t *testing.T) {
+	for _, isZooKeeper := range []bool{false, true} {
+		e := servingCluster(t, "vvv")
+		leader := e.nodes[3]
+		leader.put()
+		e.nodes[1].frozen = true
+		leader.breakLink(1)
+		info := proto.LearnerInfo{ServerID: 1, ProtocolVersion: proto.QuorumProtocolVersion}
+		p := proto.QuorumPacket{Type: proto.PacketFollowerInfo, Zxid: proto.MakeZxid(9, 0)}
+		p.Data = (proto.ExtEtcd | proto.ExtHasData).Append(info.Append(nil))
+		p.Data = proto.AppendInt32(proto.AppendInt32(p.Data, 0), 9) // no jute.maxbuffer, and its epoch
+		if isZooKeeper {
+			p.Data = proto.ExtEtcd.Append(info.Append(nil))
+			vote := proto.Notification{Leader: 1, Zxid: proto.MakeZxid(9, 1), PeerEpoch: 9}
+			leader.do(func() { _ = leader.HandleNotification(1, &vote) })
+		}
+		leader.sent = nil
+		leader.do(func() { leader.LinkUp(1); leader.Recv(1, p) })
+		e.wantNoEnd(2, 3)
+		assert.Equal(t, 1, leader.count(proto.PacketLeaderInfo, 1), "refusals")
+		assert.Equal(t, isZooKeeper, leader.Exclusions().Foreign == "1", "ignores its votes")
+	}
+}
+
+// A loss that is accepted on one member must not take the others from a leader that serves.
+func TestServingMemberTakesNoOffer(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[2]
+	n.put()
+	origin := proto.MakeZxid(1002, 7)
+	v := proto.Notification{State: proto.Looking, Leader: 1, Zxid: origin, PeerEpoch: origin.Epoch()}
+	v.History = proto.SenderHistory{Exists: true, Origin: origin}
+	v.Recovery = proto.SenderRecovery{Exists: true, Offers: true, Pending: true}
+	v.Recovery.Basis.Zxid = n.r.Applied()
+	n.do(func() { require.NoError(t, n.HandleNotification(1, &v)) })
+	assert.Zero(t, n.Recovery().Joins)
+	assert.Equal(t, proto.Following, n.State())
+}

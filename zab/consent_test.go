@@ -1,6 +1,7 @@
 package zab
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -97,20 +98,24 @@ func TestEarlierQuorumMustAlsoEnterTheEpoch(t *testing.T) {
 	assert.True(t, slices.ContainsFunc(p.Ready().Writes, enters), "enters with both quorums")
 	p.leader.DiskWriteDone(EnterEpoch)
 	assert.True(t, p.Ready().Serving)
+	assert.True(t, p.leader.HasConsent())
 
 	s.EntersLast = false
 	p = newPlayedLeader(t, LeaderOptions{Succession: s}, 1, 2, 3)
 	p.answer(map[proto.ServerID]int{2: withData, 3: withData})
-	p.leader.DiskWriteDone(EnterEpoch)
+	assert.True(t, slices.ContainsFunc(p.Ready().Writes, enters), "enters at once")
 	p.ack(newEpoch, 2)
+	assert.False(t, slices.ContainsFunc(p.Ready().Writes, enters), "enters again")
+	p.leader.DiskWriteDone(EnterEpoch)
 	assert.False(t, p.Ready().Serving, "serves with its own quorum")
 }
 
 func TestEmptyLeaderNeedsEveryVoter(t *testing.T) {
 	three := serverIDs{1, 2, 3}
+	voters := three
 	start := func(earlier quorum.Lineage, learners map[proto.ServerID]int) *played {
 		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
-		o.Committed, o.Succession = testConfig(three, nil, 0), Succession{earlier, true, false}
+		o.Committed, o.Succession = testConfig(voters, nil, 0), Succession{earlier, true, false}
 		l := NewLeader(o, 0)
 		p := &played{masterRole: l, t: t, leader: l}
 		p.answer(learners)
@@ -119,7 +124,89 @@ func TestEmptyLeaderNeedsEveryVoter(t *testing.T) {
 	p := start(nil, map[proto.ServerID]int{2: empty})
 	assert.Regexp(t, "has no data.*: 3$", p.leader.MissingConsent())
 	assert.Empty(t, p.Ready().Writes)
+	assert.Empty(t, start(nil, map[proto.ServerID]int{2: withData}).Ready().Writes,
+		"if only one voter has had an epoch")
 	assert.True(t, start(nil, map[proto.ServerID]int{2: empty, 3: empty}).leader.HasConsent())
 	assert.True(t, start(rules(three), map[proto.ServerID]int{2: empty, 3: empty}).leader.HasConsent(),
 		"after an interrupted first start")
+	p = start(rules(serverIDs{1, 2, 3, 4, 5}), map[proto.ServerID]int{2: empty, 3: empty})
+	assert.Regexp(t, "voters 1,2,3,4,5", p.leader.MissingConsent(), "after one with more voters")
+	voters = serverIDs{1, 2, 3, 4, 5}
+	assert.Empty(t, start(nil, map[proto.ServerID]int{2: empty, 3: empty, 4: empty}).Ready().Writes,
+		"if the other empty voters are a quorum")
+}
+
+// An accepted epoch is enough for a server to be asked. Only its ACKEPOCH shows what it has kept.
+func TestConsentIsDecidedByAckEpoch(t *testing.T) {
+	for name, c := range map[string]struct {
+		id         proto.ServerID
+		extensions proto.Extensions
+		current    int32
+		consents   bool
+	}{
+		"a voter with its data":            {3, proto.ExtDurable, 1, true},
+		"a voter that has entered none":    {3, proto.ExtDurable, 0, false},
+		"an observer with its data":        {6, proto.ExtDurable, 1, true},
+		"an observer without fsync":        {6, 0, 1, false},
+		"an observer that had accepted it": {6, proto.ExtDurable, -1, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := Succession{Earlier: rules(serverIDs{1, c.id})}
+			if c.id == 3 { // of two voters, the leader would intersect every quorum
+				s.Earlier = rules(serverIDs{1, 3, 4})
+			}
+			p := newPlayedLeader(t, LeaderOptions{Succession: s}, 1, 2, 3)
+			info := infoPacket(c.id, c.extensions)
+			info.Zxid = proto.MakeZxid(1, 0)
+			p.LinkUp(c.id)
+			p.Recv(c.id, info)
+			p.answer(map[proto.ServerID]int{2: withData})
+			assert.Regexp(t, fmt.Sprint(": ", c.id), p.leader.MissingConsent(), "before its ACKEPOCH")
+			last := oldLast
+			if c.current == 0 {
+				last = 0
+			}
+			p.Recv(c.id, packet(proto.PacketAckEpoch, last, proto.AppendInt32(nil, c.current)...))
+			assert.Equal(t, c.consents, p.leader.HasConsent())
+			assert.Equal(t, c.consents, p.leader.MissingConsent() == "", "has no reason to wait")
+			if c.id == 3 {
+				p.connect(4, proto.ExtDurable)
+				assert.True(t, p.leader.HasConsent(), "with another voter of the rule")
+				assert.Empty(t, p.leader.MissingConsent())
+			}
+		})
+	}
+}
+
+func TestOracleConsentsForOneOfTwo(t *testing.T) {
+	s := Succession{Earlier: rules(serverIDs{1, 2})}
+	p := newPlayedLeader(t, LeaderOptions{Succession: s, Oracle: true, Granted: true}, 1, 2)
+	p.leader.DiskWriteDone(AcceptEpoch)
+	assert.True(t, p.leader.HasConsent())
+}
+
+func TestLeaderWithoutConsentResignsForAServerThatIsAhead(t *testing.T) {
+	s := Succession{Earlier: rules(serverIDs{1, 3, 4})}
+	p := newPlayedLeader(t, LeaderOptions{Succession: s}, 1, 2, 3)
+	info := infoPacket(3, proto.ExtDurable)
+	info.Zxid = proto.MakeZxid(1, 0)
+	p.LinkUp(3)
+	p.Recv(3, info)
+	p.answer(map[proto.ServerID]int{2: withData})
+	p.ackEpoch(3, oldLast+1)
+	assert.ErrorIs(t, p.Ready().Ended, ErrAhead)
+}
+
+func TestLearnerThatDiscardsItsHistoryGivesNoConsentForIt(t *testing.T) {
+	for want, giveUp := range map[string]func(*Learner){
+		forgotNothing: func(l *Learner) { l.RequestSnapshot(); l.CountAsEmpty() },
+		"":            (*Learner).DiscardHistory,
+	} {
+		l := NewLearner(LearnerOptions{ID: 1, Leader: 2, Log: NewCommitLog(0)}, 0)
+		giveUp(l)
+		l.Recv(packet(proto.PacketLeaderInfo, newEpoch))
+		l.DiskWriteDone(AcceptEpoch)
+		sent := l.Ready().Messages
+		assert.Equal(t, append(proto.AppendInt32(nil, 0), want...), sent[len(sent)-1].Packet.Data)
+	}
 }

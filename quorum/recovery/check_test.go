@@ -54,4 +54,42 @@ func TestEnsemblesAreToldApart(t *testing.T) {
 	serving.Serves = true
 	assert.Equal(t, Step{Action: Rejoin, On: foreign, Keeps: serving}, Next([]Report{serving, foreign})[0])
 	assert.Empty(t, Next([]Report{serving, member(3, "", 4)}), "steps for a member without an id")
+	ahead := member(1, "a", 5)
+	ahead.Standing = Damaged
+	assert.ErrorContains(t, Check(Alone, member(3, "", 4), []Report{ahead}), "has more data")
+}
+
+// An empty history may replace the lost one only if the reports show that nothing else is left.
+func TestLossIsAcceptedOnAnEmptyMemberOnlyIfNoneHasData(t *testing.T) {
+	member := func(id proto.ServerID, s Standing, z proto.Zxid) Report {
+		return Report{ID: id, Standing: s, Has: proto.Position{Zxid: z}, Quorum: config(t, "111").Verifier()}
+	}
+	own, empty, fresh := member(1, Empty, 0), member(2, Empty, 0), member(2, New, 0)
+	for name, c := range map[string]struct {
+		others []Report
+		want   error
+	}{
+		"alone":               {nil, ErrNoData},
+		"all are empty":       {[]Report{empty, member(3, Empty, 0)}, nil},
+		"a quorum is new":     {[]Report{fresh}, nil},
+		"one has data":        {[]Report{fresh, member(3, Damaged, 5)}, ErrNoData},
+		"one does not report": {[]Report{fresh, member(3, Unknown, 0)}, ErrNoData},
+		"one has accepted it": {[]Report{fresh, member(3, Recovered, 0)}, ErrNoData},
+	} {
+		assert.ErrorIs(t, Check(AcceptLoss, own, c.others), c.want, name)
+	}
+	assert.NoError(t, Check(Alone, own, nil), "without --accept-loss")
+	assert.NoError(t, Check(AcceptLoss, member(1, Damaged, 0), nil), "on a corrupt member")
+	assert.NoError(t, Check(AcceptLoss, member(1, Empty, 5), nil), "on a member with some data")
+
+	sole := Report{ID: 1, Standing: Empty, Quorum: config(t, "1").Verifier()}
+	assert.ErrorIs(t, Check(AcceptLoss, sole, nil), ErrNoData, "on the only voter")
+	sole.Standing = Intact
+	assert.NoError(t, Check(Alone, sole, nil), "on the only voter, which may lack consent")
+
+	advises := func(s Report) []Step { return []Step{{Action: AcceptLoss, On: s, Keeps: s}} }
+	assert.Equal(t, advises(own), Next([]Report{own, empty, member(3, Empty, 0)}))
+	assert.Equal(t, advises(member(3, Damaged, 0)), Next([]Report{own, member(3, Damaged, 0)}))
+	own.MissingConsent = "of server 3"
+	assert.Empty(t, Next([]Report{own, empty}), "steps while the absent member may have data")
 }

@@ -72,6 +72,7 @@ func TestAdviceAboutServerLines(t *testing.T) {
 		{"the lost voter is light", "12345", "123", "1", "2345", 1, oldLines + ".*same groups"},
 		{"the lost voter is heavy", "1234", "123", "12", "4", 3, onlyCopy},
 		{"the removed voter has any weight", "12456", "123", "12", "456", 4, onlyCopy},
+		{"its weight does not matter if it runs", "12456", "123", "123", "456", 4, "^stop .*" + oldLines},
 	} {
 		census, lines := censusOf(c.lines, c.last, c.intact, c.empty)
 		if c.heavy != 0 {

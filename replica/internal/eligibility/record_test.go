@@ -14,6 +14,13 @@ func TestHoldersOutliveTheRemovalOfAnotherVoter(t *testing.T) {
 	assert.Equal(t, "1,2,3,4", v.EarlierHolders(parttest.Config(t, 0, 1, 2, 3)).String())
 }
 
+func TestHoldersIncludeAnAddedVoter(t *testing.T) {
+	v := New(Options{ID: 1, Saved: VotingRecord{LastVoters: "1 2 3", Holders: "1 2 3 4"}})
+	five := parttest.Config(t, 0, 1, 2, 3, 4, 5)
+	v.RecordVoters(five, five.Voters())
+	assert.Equal(t, five.Voters(), v.EarlierHolders(five))
+}
+
 // Three servers are a quorum of server 4's lines, but not of server 6's.
 func TestJoinerBeforeTheFirstCommitIsAHolder(t *testing.T) {
 	own := parttest.Config(t, 0, 1, 2, 3)
