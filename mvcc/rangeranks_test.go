@@ -112,3 +112,29 @@ func TestTransactionCountsRejectedKeys(t *testing.T) {
 	assert.Len(t, values.reads, 20_000/(100*24)+1)
 	require.ErrorIs(t, values.Fill(unlimited), errTooManyKeys)
 }
+
+// As in etcd, a sort target without an order sorts only the keys up to one beyond the limit.
+func TestSortTargetWithoutAnOrderSortsOnlyTheFirstKeys(t *testing.T) {
+	s := newShuffledStore(t, Options{})
+	r := pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), Limit: 1}
+	r.SortTarget = pb.RangeRequest_MOD
+	assert.Equal(t, "a", string(must.Get(s.Range(&r))(t).Kvs[0].Key))
+}
+
+func TestRankedAnswerCanBeStopped(t *testing.T) {
+	s := newShuffledStore(t, Options{})
+	// The current revision has all ranks in the index. An earlier one reads replaced versions.
+	for _, revision := range []int64{0, 20} {
+		r := pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), Limit: 1, Revision: revision}
+		r.SortTarget, r.SortOrder = pb.RangeRequest_MOD, pb.RangeRequest_DESCEND
+		read := must.Get(s.StartRange(&r))(t)
+		_, err := read.Answer(func(size int) error {
+			if (size == 0) == (revision != 0) {
+				return errDisk
+			}
+			return nil
+		})
+		read.Close()
+		assert.ErrorIs(t, err, errDisk, "revision %d", revision)
+	}
+}

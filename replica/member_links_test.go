@@ -14,6 +14,7 @@ import (
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/replica/internal/extension"
 	"zebu/storage"
 	"zebu/zab"
 )
@@ -117,6 +118,8 @@ func TestMemberWritesEtcdKeysOnlyIfAllServersCanApplyThem(t *testing.T) {
 			e.nodes[1].wantAnswer(e.nodes[1].put(), c.want)
 			if c.without != 3 {
 				e.nodes[3].wantAnswer(e.nodes[3].put(), c.want)
+			} else {
+				assert.Zero(t, e.nodes[1].count(proto.PacketRequest, 3), "forwarded writes")
 			}
 		})
 	}
@@ -312,7 +315,12 @@ func TestMemberServesNoKeysWhileTheyAreDisputed(t *testing.T) {
 			n.wantAnswer(n.call(replica.Call{Kind: kind}), mvcc.ErrKeysDiffer)
 		}
 		n.wantAnswer(n.call(replica.Call{Kind: replica.ClientURLs}), nil)
+		n.wantAnswer(n.call(replica.Call{Kind: replica.ReadIndex, ForTree: true}), nil)
 	}
+	leader := e.nodes[3]
+	leader.sent = nil
+	leader.do(func() { leader.Recv(1, extension.AskPacket(proto.Ask{Kind: replica.Remaining, ID: 9})) })
+	assert.Zero(t, leader.count(proto.PacketAsk, 1), "responses to a learner's call that has failed")
 
 	e.nodes[4].frozen = true
 	emptied := e.add(4)

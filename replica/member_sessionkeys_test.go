@@ -13,7 +13,10 @@ import (
 
 // withKeysExcept lets all servers but one support session keys.
 func withKeysExcept(old *proto.ServerID) func(*nodeOptions) {
-	return func(o *nodeOptions) { o.replica.KeySeed, o.replica.DerivedPasswords = "seed", o.ID == *old }
+	return func(o *nodeOptions) {
+		o.replica.KeySeed, o.replica.NewEnsembleID = "seed", "mine"
+		o.replica.DerivedPasswords = o.ID == *old
+	}
 }
 
 // wantSecretPasswords checks the sessions that the servers open.
@@ -46,16 +49,19 @@ func TestKeysExistOnlyIfAllMembersSupportThem(t *testing.T) {
 		"observer of a follower": 4,
 	} {
 		t.Run(name, func(t *testing.T) {
-			trioWithMaster(t, withKeysExcept(&old)).wantSecretPasswords(old == 0)
+			e := trioWithMaster(t, withKeysExcept(&old))
+			e.wantSecretPasswords(old == 0)
+			assert.Equal(t, old == 0 || old == 4, e.nodes[3].r.EnsembleID() != "", "has an id")
 		})
 	}
 }
 
 func TestKeysWaitForEveryMember(t *testing.T) {
-	e := stoppedCluster(t, "vvv", withKeysExcept(new(proto.ServerID)))
+	e := stoppedCluster(t, "vvv", withKeysExcept(new(proto.ServerID)), restarted)
 	e.add(2)
 	e.add(3)
 	e.pass(tickTime)
+	e.wantLeader(3, 2, 3)
 	e.wantSecretPasswords(false)
 	e.add(1)
 	e.pass(tickTime)
@@ -77,6 +83,47 @@ func TestKeysAreRemovedWhileAnOlderServerIsAMember(t *testing.T) {
 		assert.Equal(t, session.Password(s), e.nodes[2].r.SessionPassword(s))
 		e.nodes[2].wantSent("resuming", e.nodes[2].resumeWith(s, secret), "createSession")
 	}
+}
+
+func TestKeysAreRemovedWhileAnotherVoterIsAbsent(t *testing.T) {
+	var old proto.ServerID
+	e := servingCluster(t, "vvvvv", withKeysExcept(&old))
+	e.nodes[5].frozen = true
+	e.pass(5 * tickTime)
+	e.wantLeader(4, 1, 2, 3, 4)
+	leader := e.nodes[4]
+	require.NotEmpty(t, session.ParseKeys(leader.r.Tree().SessionKeys()))
+	old = 1
+	e.nodes[1].frozen = true
+	leader.breakLink(1)
+	e.add(1)
+	e.pass(tickTime)
+	assert.Empty(t, session.ParseKeys(leader.r.Tree().SessionKeys()))
+}
+
+func TestOlderObserverPreventsKeysAndAnID(t *testing.T) {
+	old := proto.ServerID(4)
+	e := stoppedCluster(t, "vvvo", withKeysExcept(&old), restarted)
+	for _, id := range []proto.ServerID{1, 2, 4, 3} {
+		e.add(id)
+		e.pass(tickTime)
+	}
+	n := e.nodes[e.nodes[3].Leader()]
+	n.wantAnswer(n.put(), nil)
+	assert.Empty(t, n.r.Tree().SessionKeys())
+}
+
+// ZooKeeper leaves the keys in the tree, but would refuse a secret password.
+func TestFollowerOfALeaderWithoutKeysGivesDerivedPasswords(t *testing.T) {
+	e := servingCluster(t, "vvv", withKeysExcept(new(proto.ServerID)))
+	n := e.nodes[1]
+	e.changeLeaderInfo(1, proto.ExtSessionKeys, "")
+	n.breakLink(3)
+	e.pass(tickTime)
+	e.wantLeader(3, 1)
+	require.NotEmpty(t, session.ParseKeys(n.r.Tree().SessionKeys()))
+	s := n.connect().Session
+	assert.Equal(t, session.Password(s), n.r.SessionPassword(s))
 }
 
 func TestLaggingFollowerNeitherAcceptsNorExpiresASessionWithoutItsKey(t *testing.T) {

@@ -1,12 +1,15 @@
 package replica_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/replica"
+	"zebu/zab"
 )
 
 // hangDisks stops all commits until the returned function is called.
@@ -104,6 +107,19 @@ func TestCommitOfALaterWriteConfirmsASync(t *testing.T) {
 	}
 }
 
+func TestSyncWaitsForWritesOfALocalSessionsEarlierConnection(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.replica.LocalSessions = true })
+	n := e.nodes[3]
+	first := n.connect()
+	repair := e.hangDisks()
+	n.requests(first, proto.OpSetData)
+	second := n.resume(first.Session)
+	n.sync(second, 1)
+	n.wantSent("before the commit", second, "createSession")
+	repair()
+	n.wantSent("after the commit", second, "createSession", "sync")
+}
+
 // A client that has lost its connection uses sync to learn whether its last write has succeeded.
 func TestSyncWaitsForWritesOfTheSessionsEarlierConnection(t *testing.T) {
 	for _, id := range []proto.ServerID{2, 3} {
@@ -126,10 +142,35 @@ func TestLeadersSyncsKeepTheirOrderThroughAnElection(t *testing.T) {
 	e.filter = func(from, _ proto.ServerID, _ *proto.QuorumPacket) bool { return from != 3 }
 	n.requests(c, proto.OpSync, proto.OpExists, proto.OpSetData, proto.OpSync, proto.OpSetData)
 	n.wantSent("without a quorum", c, "createSession")
+	n.do(n.ResignForDisk)
 	e.filter = nil
-	n.breakLink(1)
-	n.breakLink(2)
-	e.pass(tickTime)
+	e.pass(2 * tickTime)
+	require.Equal(t, proto.Epoch(2), n.r.Applied().Epoch())
 	n.wantSent("in the next epoch", c,
 		"createSession", "sync", "exists", "setData", "sync", "setData")
+	isRequest := func(m zab.Message) bool { return m.Packet.Type == proto.PacketRequest }
+	first, err := proto.DecodeForwardedRequest(n.sent[slices.IndexFunc(n.sent, isRequest)].Packet.Data)
+	require.NoError(t, err)
+	assert.Equal(t, proto.AppendStr(nil, "/"), first.Body, "the sync that the next leader gets")
+}
+
+// ZooKeeper and observer masters answer no ASK, and the learner itself may have no etcd keys.
+func TestReadIndexForTheTreeNeedsNoEtcd(t *testing.T) {
+	e := trioWithMaster(t)
+	n := e.nodes[4]
+	var held []proto.QuorumPacket
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == 4 {
+			held = append(held, *p)
+		}
+		return to != 4
+	}
+	e.nodes[3].connect()
+	c := n.call(replica.Call{Kind: replica.ReadIndex, ForTree: true})
+	assert.Empty(t, n.calls, "answers while the observer lags")
+	for _, p := range held {
+		n.do(func() { n.Recv(3, p) })
+	}
+	n.wantAnswer(c, nil)
+	assert.Equal(t, e.nodes[3].r.Applied(), n.r.Applied())
 }

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 
@@ -205,4 +206,30 @@ func TestClientsCannotWriteOrders(t *testing.T) {
 	wantRefusal(proto.OpSetACL, &proto.SetACLRequest{Path: adminaction.Path, ACL: acl, Version: -1})
 	wantRefusal(proto.OpDelete, &proto.PathVersion{Path: adminaction.Path, Version: -1})
 	wantRefusal(proto.OpCreate, &proto.CreateRequest{Path: adminaction.Path + "/a", ACL: acl})
+}
+
+func TestAdminActionsNeedNoEtcd(t *testing.T) {
+	e := servingCluster(t, "vvv", func(o *nodeOptions) { o.replica.Etcd = false })
+	assert.Empty(t, e.nodes[1].order(limitOf("alice", 600_000)).Refusal)
+	assert.Len(t, e.nodes[1].r.AdminActions().Limits, 1)
+}
+
+func TestObserverOfAFollowerRefusesAdminActions(t *testing.T) {
+	e := trioWithMaster(t)
+	assert.Contains(t, e.nodes[4].order(limitOf("alice", 600_000)).Refusal, "Use a voter")
+}
+
+// Under a ZooKeeper leader, any client can create the znode, but not with the scheme "super".
+func TestAdminActionsWithAnotherACLAreIgnored(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == 1 && p.Type == proto.PacketProposal {
+			p.Data = bytes.ReplaceAll(p.Data, []byte("super"), []byte("other"))
+		}
+		return true
+	}
+	e.nodes[3].order(limitOf("alice", 600_000))
+	require.NotNil(t, e.nodes[1].r.Tree().Lookup(adminaction.Path))
+	assert.Empty(t, e.nodes[1].r.AdminActions().Limits)
+	assert.Len(t, e.nodes[2].r.AdminActions().Limits, 1)
 }

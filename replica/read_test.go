@@ -84,6 +84,17 @@ func TestAnswersToReads(t *testing.T) {
 	assert.Equal(f.t, 0, f.r.Watches().Count(c.ID), "watches")
 }
 
+func TestSkipExistsACLOpensOnlyExists(t *testing.T) {
+	f := standaloneFixture(t, func(o *Options) { o.Znode.SkipExistsACL = true })
+	c := f.connect("a")
+	f.createAll(c, secretNode("/s"))
+	f.checkReads(c, []readCase{
+		{proto.OpExists, readOf("/s"), proto.OK, f.stat("/s")},
+		{proto.OpGetData, readOf("/s"), proto.ErrNoAuth, nil},
+		{proto.OpGetChildren2, readOf("/s"), proto.ErrNoAuth, nil},
+	})
+}
+
 func TestMalformedReadsAreRefused(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")

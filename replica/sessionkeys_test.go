@@ -162,3 +162,30 @@ func TestStandaloneServerGetsAnIDWithItsFirstEtcdWrite(t *testing.T) {
 	f.commit()
 	assert.Equal(t, "mine", f.r.EnsembleID())
 }
+
+func TestServerWithDerivedPasswordsCreatesNoID(t *testing.T) {
+	f := standaloneFixture(t, func(o *Options) { withKeys(o); o.DerivedPasswords = true })
+	f.openWithPassword()
+	assert.Empty(t, f.r.Tree().SessionKeys())
+}
+
+func TestSessionCannotBeTakenBeforeItsKeyIsCommitted(t *testing.T) {
+	f := standaloneFixture(t, withKeys)
+	s := f.open("owner").Session
+	require.True(t, session.IsMarked(s))
+	f.resume("guesser", s)
+	assert.Equal(t, []string{"guesser: close"}, f.sent())
+}
+
+func TestReadOnlyServerChecksThePasswordsOfItsOwnSessions(t *testing.T) {
+	before := standaloneFixture(t, withKeys)
+	before.openWithPassword()
+	f := idleFixture(t, withLocalSessions)
+	f.r.locked().state.Replace(&before.r.state)
+	require.NoError(t, f.r.locked().start(readOnly, 0))
+	f.handshake("a", proto.ConnectRequest{Timeout: 4000, ReadOnly: true})
+	resp := f.connectResponse()
+	owner := proto.ConnectRequest{Timeout: 4000, SessionID: resp.SessionID, Passwd: resp.Passwd, ReadOnly: true}
+	assert.False(t, f.resumes(guess(owner)), "with the derived password")
+	assert.True(t, f.resumes(&owner))
+}

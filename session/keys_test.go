@@ -35,6 +35,9 @@ func TestMarkedIDsKeepTheWholeStartTime(t *testing.T) {
 		assert.True(t, IsMarked(want))
 		assert.False(t, IsMarked(ids.Next()))
 	}
+	for mark, want := range map[proto.SessionID]bool{0x5f: false, 0x60: true, 0x7f: true, 0x80: false} {
+		assert.Equal(t, want, IsMarked(mark<<48), "mark %x", mark)
+	}
 }
 
 func TestNewKeyHasAnUnusedMark(t *testing.T) {

@@ -133,6 +133,9 @@ func TestIsUnusedIgnoresOnlyTheServersOwnNodes(t *testing.T) {
 			g.write(super, proto.OpDelete, pathAnd(path, -1))
 		}
 		assert.True(t, g.IsUnused(), "without nodes")
+		config := proto.SetDataRequest{Path: proto.ConfigPath, Data: []byte(threeServers), Version: -1}
+		require.Equal(t, proto.OK, g.write(super, proto.OpSetData, config.Append(nil)))
+		assert.True(t, g.IsUnused(), "with server lines")
 		create := createBody(adminaction.Path, openACL)
 		require.Equal(t, proto.OK, g.run(&Request{Op: proto.OpCreate, Body: create, IDs: super}))
 		assert.True(t, g.IsUnused(), "with admin actions")
@@ -145,6 +148,7 @@ func TestIsUnusedIgnoresOnlyTheServersOwnNodes(t *testing.T) {
 func TestAccessToSubtrees(t *testing.T) {
 	for granted := range proto.PermAll + 1 {
 		sub := newGuardedTree(t, "/p/n", alice, granted).Subtree("/p/n", aliceIDs)
+		assert.Equal(t, granted != 0, sub.Names(sub.Top()), "is named with the permissions %d", granted)
 		assert.Equal(t, granted&proto.PermRead != 0, sub.Readable(sub.Top()), "%05b", granted)
 	}
 }
