@@ -161,6 +161,9 @@ func TestChartKeepsOperatorsPolicies(t *testing.T) {
 			if c.want == asks {
 				require.Error(t, err)
 				assert.Contains(t, string(out), asks)
+				if c.policies == "forbidden" { // such an account can rarely create a policy
+					assert.Contains(t, string(out), "networkPolicy.enabled=false")
+				}
 				return
 			}
 			require.NoError(t, err, string(out))

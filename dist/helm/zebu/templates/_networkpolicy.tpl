@@ -7,7 +7,8 @@ The default of networkPolicy.otherPorts, which keeps these ports as reachable as
 add up: "open" would override the operator's policies, and without one, "closed" blocks all clients.
 */}}
 {{- define "zebu.otherPorts" -}}
-{{- $list := include "zebu.policies (if forbidden, set networkPolicy.otherPorts)" . | fromJson }}
+{{- $lookup := "zebu: if forbidden, set networkPolicy.otherPorts or networkPolicy.enabled=false" }}
+{{- $list := include $lookup . | fromJson }}
 {{- $own := dict }}
 {{- $selectors := list }}
 {{- range get $list "items" | default list }}
@@ -42,7 +43,7 @@ add up: "open" would override the operator's policies, and without one, "closed"
 {{- end }}
 
 {{- /* A template cannot catch the error of a lookup, but Helm prints this name with it. */}}
-{{- define "zebu.policies (if forbidden, set networkPolicy.otherPorts)" -}}
+{{- define "zebu: if forbidden, set networkPolicy.otherPorts or networkPolicy.enabled=false" -}}
 {{ lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace "" | toJson }}
 {{- end }}
 
