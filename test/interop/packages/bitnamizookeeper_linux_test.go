@@ -110,6 +110,29 @@ func TestBitnamiZooKeeperGrows(t *testing.T) {
 	}
 }
 
+// TestBitnamiZooKeeperShrinksToOne follows docs/reference/charts.md#zookeeper.
+func TestBitnamiZooKeeperShrinksToOne(t *testing.T) {
+	level.NeedLong(t)
+	for name, c := range map[string]chart{"13": zooKeeperChart13(), "SigNoz": sigNozChart()} {
+		t.Run(name, func(t *testing.T) {
+			r := newRelease(t, c, 2)
+			r.apply()
+			r.writeData()
+			r.deletePod(1)
+			r.deletePod(0)
+			r.replicas = 1
+
+			pod := r.newPod(0) // in diagnostic mode, it has no zoo.cfg
+			refusal := start(t, pod.command(c.command...)).failure()
+			_, command, found := strings.Cut(refusal, "run: ")
+			require.True(t, found, refusal)
+			pod.shell(command)
+			r.apply()
+			r.awaitData()
+		})
+	}
+}
+
 // TestBitnamiZooKeeperWithSecurity turns on SASL and TLS, for clients and between the members.
 func TestBitnamiZooKeeperWithSecurity(t *testing.T) {
 	level.NeedLong(t)
