@@ -148,25 +148,21 @@ func (t *Target) setTLS(o *Options, settings client.TLSSettings) (err error) {
 	https := func(n name) bool { return n.scheme == "https" }
 	t.wantsTLS = t.dialTLS != nil || slices.ContainsFunc(t.names, https)
 	byFlags := t.TLS.IsSet() || (o.Properties != "" && t.dialTLS != nil)
-	return t.choosePlainAdmins(byFlags, o.warn)
+	return t.choosePlainAdmins(byFlags)
 }
 
 // choosePlainAdmins marks the names for which the user has chosen HTTP. It fails if one of them
-// would get a secret although the user has asked for TLS. For an argument that names an AdminServer
-// that is only a warning, because the manual allows it.
+// would get a secret although the user has asked for TLS.
 //
-// tlsByFlags says that flags or their variables have asked for TLS. Only these count for such
-// arguments, because the properties in the environment are for client ports.
-func (t *Target) choosePlainAdmins(tlsByFlags bool, warn func(string)) error {
+// tlsByFlags says that flags or their variables have asked for TLS. Only these count for
+// AdminServer arguments, because the properties in the environment are for client ports.
+func (t *Target) choosePlainAdmins(tlsByFlags bool) error {
 	hasSecret := len(t.Auth) > 0 || t.EtcdUser != ""
 	for i := range t.names {
 		switch n := &t.names[i]; {
 		case n.adminFirst && !tlsByFlags:
 			n.plainAdmin = n.scheme != "https"
 		case n.scheme != "http":
-		case hasSecret && n.adminFirst:
-			n.plainAdmin = true
-			warn("http://" + n.admin + " receives the credentials without TLS")
 		case hasSecret && t.wantsTLS:
 			return fmt.Errorf("http://%s would receive the credentials without TLS; use "+
 				"https://, or disable TLS", n.admin)

@@ -3,7 +3,6 @@ package connect
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -39,14 +38,12 @@ func TestCredentialsForHTTPBesideFlagsForTLS(t *testing.T) {
 		withAuth, withUser := o, o
 		withAuth.Auth, withUser.EtcdUser = []string{"digest:a:b"}, "a:b"
 		for _, o := range []Options{withAuth, withUser} {
-			want := []string{"http://127.0.0.1:1 receives the credentials without TLS"}
-			if got := warningsOf(t, o); !slices.Equal(got, want) {
-				t.Errorf("%s with %q %q: warnings %q, want %q", flag, o.Auth, o.EtcdUser, got, want)
+			asServer := o
+			asServer.Servers, asServer.AdminServers = o.AdminServers, nil
+			for _, o := range []Options{o, asServer} {
+				_, err := o.Target()
+				assert.ErrorContains(t, err, "http://127.0.0.1:1 would receive", "%s: %+v", flag, o)
 			}
-			o.Servers, o.AdminServers = o.AdminServers, nil
-			_, err := o.Target()
-			assert.ErrorContains(t, err, "http://127.0.0.1:1 would receive",
-				"%s with %q %q", flag, o.Auth, o.EtcdUser)
 		}
 	}
 }
