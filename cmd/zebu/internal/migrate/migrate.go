@@ -186,7 +186,9 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 	if exists(e.optionsFile()) && (outdated == nil || outdated.hasEditedOptions()) {
 		e.refuse("%s already exists: move it away", e.optionsFile())
 	}
-	j.printPlan(e)
+	if err := j.printPlan(e); err != nil {
+		return err
+	}
 	switch {
 	case len(e.obstacles) > 0:
 		return errors.New("this server is not ready. Nothing was changed")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -330,5 +331,32 @@ func TestLogsAfterTheMigration(t *testing.T) {
 	text, err := os.ReadFile(m.root + oldDropIn)
 	if want := "LogRateLimitIntervalSec=0"; !strings.Contains(string(text), want) {
 		t.Errorf("got the unit %q (%v), want %s in it", text, err, want)
+	}
+}
+
+func TestManualStepsHideSecrets(t *testing.T) {
+	for _, define := range []string{"zookeeper.ssl.keyStore.password=SECRET", "forJaas='SECRET $x"} {
+		m := newSimulated(t)
+		m.process.unit = "ssh.service"
+		copies := func() []string {
+			found, _ := filepath.Glob(m.root + "/zebu-options-*")
+			return found
+		}
+		m.expect(Options{}, "\n-Djute.maxbuffer=4000000\n")
+		require.Empty(t, copies(), "without a secret, no file is needed")
+
+		m.process.Define = append(m.process.Define, define)
+		out := m.migrate(t.Context(), Options{})
+		require.NotContains(t, out, "SECRET")
+		require.Len(t, copies(), 1)
+		info, err := os.Stat(copies()[0])
+		require.NoError(t, err)
+		assert.EqualValues(t, 0o600, info.Mode())
+
+		step := out[strings.Index(out, "# 1."):strings.Index(out, "# 2.")]
+		result, err := exec.Command("sh", "-ec", step).CombinedOutput()
+		require.NoError(t, err, "%s%s", step, result)
+		assert.Contains(t, m.read("/zoo.cfg.options"), "=4000000\n-D"+define+"\n")
+		assert.Empty(t, copies())
 	}
 }

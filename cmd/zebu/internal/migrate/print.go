@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/user"
 	"path/filepath"
 	"slices"
@@ -55,7 +56,7 @@ func (e *examination) shownOptions() []string {
 	return slices.Compact(shown)
 }
 
-func (j *job) printPlan(e *examination) {
+func (j *job) printPlan(e *examination) error {
 	own := e.members.own()
 	version := statusreport.ShortVersion(own.Version)
 	var b strings.Builder
@@ -88,7 +89,11 @@ func (j *job) printPlan(e *examination) {
 		row("Verdict:", "not ready")
 	}
 	if isReady && e.OldUnit == "" {
-		steps = e.manualSteps()
+		install, err := j.installOptions(e)
+		if err != nil {
+			return fmt.Errorf("save the -D options: %w", err)
+		}
+		steps = e.manualSteps(install)
 	}
 	j.print(ui.Object{
 		"ready":       isReady,
@@ -106,6 +111,7 @@ func (j *job) printPlan(e *examination) {
 		"obstacles":   append([]string{}, e.obstacles...),
 		"manualSteps": steps,
 	}, b.String()+"\n"+steps)
+	return nil
 }
 
 func shellLine(words ...string) string {
@@ -116,14 +122,33 @@ func shellLine(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
+// installOptions returns the commands that write the options file. If an option may be a password,
+// they take the text from a private temporary file, so that it is never printed.
+func (j *job) installOptions(e *examination) (string, error) {
+	install := func(from string) string {
+		return shellLine("install", "-m", "600", "-o", strconv.Itoa(e.UID), from, e.optionsFile())
+	}
+	shown := e.shownOptions()
+	isHidden := func(define string) bool { return !slices.Contains(shown, "-D"+define) }
+	if !slices.ContainsFunc(e.Define, isHidden) {
+		return install("/dev/stdin") + " <<'END'\n" + e.optionsText() + "END", nil
+	}
+	f, err := os.CreateTemp(j.root, "zebu-options-")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.WriteString(e.optionsText())
+	path := ui.AbsPath(f.Name())
+	return install(path) + "\n" + shellLine("rm", path), errors.Join(err, f.Close())
+}
+
 // manualSteps returns a script for root.
-func (e *examination) manualSteps() string {
+func (e *examination) manualSteps(installOptions string) string {
 	pid, uid, gid := strconv.Itoa(e.process.PID), strconv.Itoa(e.UID), strconv.Itoa(e.GID)
 	text := lines(
 		"# ZooKeeper has no systemd unit, so run these steps as root. Stop if one fails.",
-		"# 1. Give zebu the same options. They may contain passwords.",
-		shellLine("install", "-m", "600", "-o", uid, "/dev/stdin", e.optionsFile())+" <<'END'",
-		e.optionsText()+"END",
+		"# 1. Give zebu the same options.",
+		installOptions,
 		"# 2. Disable whatever starts or restarts ZooKeeper. Then stop it.",
 		"kill "+pid,
 		"while [ -e /proc/"+pid+"/exe ]; do sleep 1; done",
@@ -237,9 +262,9 @@ func toolAdvice(c *conf.Config) string {
 			"    admin.enableServer=true in zoo.cfg, see docs/reference/adminserver.md.")
 	}
 	if c.Auth.SuperDigest+c.Auth.X509SuperUser != "" {
-		return text + lines("  - your super user in --auth or CLIENT_JVMFLAGS, if ACLs protect nodes.")
+		return text + lines("  - your super user in --auth or CLIENT_JVMFLAGS.")
 	}
 	return text + lines(
-		"  - a super user, if ACLs protect some nodes. Set",
-		"    DigestAuthenticationProvider.superDigest as docs/production.md shows.")
+		"  - a super user. Set DigestAuthenticationProvider.superDigest as",
+		"    docs/production.md shows.")
 }
