@@ -161,9 +161,8 @@ DIR may exist if no server has used it, so it can be the dataDir of zoo.cfg. Wit
 
 For an ensemble, run the command for each server with its own zoo.cfg and the same
 SNAPSHOT. It writes myid if that file does not exist. Create all directories before
-you start the first server. Otherwise a majority of servers with empty directories
-could elect a leader without the keys. Apache ZooKeeper servers cannot join this
-ensemble.
+you start the first server. If all voters start with empty directories, they form a
+new ensemble without the keys. Apache ZooKeeper servers cannot join this ensemble.
 
 For 'zebu etcd', DIR is the zebu subdirectory of --data-dir, and --config is not
 needed.

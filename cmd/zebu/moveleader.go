@@ -18,9 +18,8 @@ on the leader's host. A server argument defaults to port 8080.
 Without --to, the leader chooses a fully caught-up follower. A leader that is
 stopped with SIGTERM does this automatically.
 
-From another host, authenticate as super or as an identity listed in the ACL of /.
-This is not required if a client could already move the leader with reconfig or with
-the etcd API.
+From another host, authenticate as an administrator, such as super. See
+docs/reference/adminserver.md#access-control.
 
 ` + serversHelp + `
 
