@@ -116,7 +116,7 @@ func (f *copyFlags) add(cmd *cobra.Command) {
 	flags.BoolVarP(&f.job.Follow, "follow", "f", false,
 		"continue to copy changes and deletions until Ctrl-C")
 	flags.DurationVar(&f.job.Rescan, "rescan", 0,
-		"with --follow: interval between full rescans; only a rescan detects ACL changes")
+		"with --follow: interval between full comparisons, which delay other changes")
 	flags.StringArrayVar(&f.srcAuth, "src-auth", nil,
 		"SCHEME:CREDENTIALS for the source, or @FILE to read them from a file; repeatable. For "+
 			"etcd: USER:PASSWORD, only once")

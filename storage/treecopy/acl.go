@@ -23,9 +23,11 @@ var ErrMoreOpen = errors.New("more users can read this node than its defaultAcl 
 
 var anyone = proto.ID{Scheme: "world", ID: "anyone"}
 
-func mayRead(acl []proto.ACL, id proto.ID) bool {
+func mayRead(acl []proto.ACL, id proto.ID) bool { return allows(acl, id, proto.PermRead) }
+
+func allows(acl []proto.ACL, id proto.ID, perm int32) bool {
 	return slices.ContainsFunc(acl, func(a proto.ACL) bool {
-		return a.Perms&proto.PermRead != 0 && (a.ID == id || a.ID == anyone || containsNetwork(a.ID, id))
+		return a.Perms&perm != 0 && (a.ID == id || a.ID == anyone || containsNetwork(a.ID, id))
 	})
 }
 

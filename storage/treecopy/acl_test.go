@@ -9,6 +9,7 @@ import (
 	"zebu/internal/client"
 	"zebu/proto"
 	"zebu/storage/treecopy"
+	"zebu/test/harness/wait"
 )
 
 func anyoneMay(perms int32) []proto.ACL {
@@ -59,4 +60,42 @@ func TestCopyProtectsNodeBeforeItWritesSecret(t *testing.T) {
 			assert.Equal(t, aclOf(t, zk, "/s/a"), aclOf(t, zk, "/d/a"))
 		})
 	}
+}
+
+func TestMissingParentsInheritACL(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/p=", "/hidden=")
+	acl := anyoneMay(proto.PermCreate | proto.PermRead)
+	setACL(t, c, "/p", acl)
+	run(t, treecopy.Options{}, addr+"/s", addr+"/p/a/b/s", (*treecopy.Mirror).Copy)
+	saved := treecopy.Saved{Tree: savedTree(t, nil, "/s")}
+	restore(t, treecopy.Options{}, saved, "/s", addr+"/p/c/d/s")
+	for _, path := range []string{"/p/a", "/p/a/b", "/p/c", "/p/c/d"} {
+		assert.Equal(t, acl, aclOf(t, c, path), path)
+	}
+
+	setACL(t, c, "/hidden", anyoneMay(proto.PermCreate))
+	err := open(t, treecopy.Options{}, addr+"/s", addr+"/hidden/a/s").Copy(t.Context())
+	assert.ErrorIs(t, err, treecopy.ErrHiddenACL)
+	assert.NoError(t, open(t, treecopy.Options{}, addr+"/s", addr+"/hidden/s").Copy(t.Context()))
+}
+
+func TestFollowCopiesACLChanges(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/s/a=", "/s/b=", "/s/c=", "/s/old=")
+	setACL(t, c, "/s/old", savedACL)
+	m := open(t, treecopy.Options{Concurrency: 3}, addr+"/s", addr+"/d")
+	stop, done := follow(t, m)
+	setACL(t, c, "/s/c", anyoneMay(proto.PermAdmin))
+	wait.Until(t, "the unreadable node", func() bool { return m.Progress().Failed > 0 })
+	for i, path := range []string{"/a", "/b", "/a"} {
+		acl := anyoneMay(proto.PermRead | proto.PermAdmin | int32(i)*proto.PermWrite)
+		setACL(t, c, "/s"+path, acl)
+		wait.Until(t, path, func() bool { return m.Progress().ACLs > int64(i) })
+		assert.Equal(t, acl, aclOf(t, c, "/d"+path))
+	}
+	p := m.Progress()
+	assert.Equal(t, []int64{1, 4, 1}, []int64{p.Passes, p.Changes, p.Failed}, "each is read once")
+	stop()
+	assert.NoError(t, <-done)
 }

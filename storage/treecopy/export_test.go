@@ -2,4 +2,4 @@ package treecopy
 
 import "time"
 
-func init() { checkInterval, pageSize = 10*time.Millisecond, 3 }
+func init() { checkInterval, retryInterval, pageSize = 10*time.Millisecond, 50*time.Millisecond, 3 }

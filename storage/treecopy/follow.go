@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// retryInterval is the interval at which failed changes are retried.
-const retryInterval = 10 * time.Second
+// retryInterval is the interval at which failed changes are retried, and ACLs are checked.
+var retryInterval = 10 * time.Second
 
 // Follow copies the source and then keeps copying its changes until ctx ends. Then it copies the
 // pending changes, and compares both ends as [Mirror.Compare] does. It does not repair differences,
@@ -17,13 +17,13 @@ const retryInterval = 10 * time.Second
 // the cause of ctx.
 //
 // It compares the whole tree again after the connection to the source was lost, and at the interval
-// rescan, because a change of an ACL causes no event. If rescan is zero, there is no regular
-// comparison.
+// rescan unless that is zero.
 //
 // Nodes that the source deletes while it is followed are always deleted at the destination.
 // Options.Delete concerns only nodes that the source never had.
 func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 	m.known, m.retry = map[string]bool{}, map[string]struct{}{}
+	m.acls.versions = map[string]int32{}
 	if err := m.checkOverlap(ctx); err != nil {
 		return contextCause(ctx, err)
 	}
@@ -100,6 +100,9 @@ func (m *Mirror) keepUp(ctx, work context.Context, rescan time.Duration) error {
 			}
 			clear(m.retry)
 			m.mu.Unlock()
+			m.startACLCheck()
+		case <-m.acls.due:
+			m.checkACLs(ctx)
 		case <-m.queue.wake:
 			if err := m.catchUp(ctx, work); err != nil {
 				return err
@@ -193,6 +196,7 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 	_, copied := m.known[v.path]
 	delete(m.known, v.path)
+	delete(m.acls.versions, v.path)
 	switch {
 	case v.dst == nil || v.dst.noKey || v.path == "/" || !m.dst.accepts(v.path):
 		return nil, nil

@@ -42,6 +42,7 @@ type Mirror struct {
 	// path that exists only because etcd has keys below it.
 	known map[string]bool
 	seen  map[string]struct{} // the paths of known that the current pass has found
+	acls  aclCheck
 
 	// mu guards retry, kept and calls of Options.Warn. A pass writes one batch while it reads the
 	// next.

@@ -183,6 +183,7 @@ func (m *Mirror) recordSourceNode(v *visit) {
 	}
 	if m.known != nil && v.selected {
 		m.known[v.path] = !v.src.noKey
+		m.acls.record(v.path, v.src.aclVersion)
 		if m.seen != nil {
 			m.seen[v.path] = struct{}{}
 		}

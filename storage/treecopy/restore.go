@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"zebu/internal/client"
 	"zebu/proto"
 	"zebu/storage/timetravel"
 	"zebu/znode"
@@ -139,11 +138,13 @@ func (m *Mirror) restoreParents(ctx context.Context, z *zkStore) error {
 	}
 	all := savedTree{m.saved, "/"}
 	for _, abs := range missing {
-		n := &node{acl: client.OpenACL()}
+		n := &node{}
 		if m.o.Source.Root == z.root {
 			n = all.node(abs, false)
 			m.recordNumber(abs, abs)
 			m.recordCounter(parents{abs, abs})
+		} else if n.acl, err = z.inheritedACL(ctx, missing[0]); err != nil {
+			return err
 		}
 		ch := creation(abs, n, n.acl)
 		if m.o.DryRun {

@@ -157,9 +157,9 @@ func NewPlan(
 			}
 		},
 	})
-	z := borrowZK(c, root)
+	src, z := newTreeSource(t), borrowZK(c, root)
 	z.unconfirmed = o.Unconfirmed
-	p.m.src, p.m.dst, p.m.verify, p.m.collected = newTreeSource(t), z, o.Compare, p
+	p.m.src, p.m.dst, p.m.verify, p.m.collected = src, z, o.Compare, p
 	if err := p.m.compareAll(ctx); err != nil {
 		return nil, err
 	}
@@ -178,6 +178,9 @@ func NewPlan(
 	slices.SortStableFunc(p.changes, compareChanges)
 	for i := 1; i < len(p.changes); i++ {
 		p.changes[i-1].continued = p.changes[i-1].path == p.changes[i].path
+	}
+	if p.err == nil && !o.Compare {
+		p.err = p.inheritACLs(ctx, src, z)
 	}
 	return p, p.err
 }

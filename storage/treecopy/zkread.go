@@ -3,8 +3,6 @@ package treecopy
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -40,9 +38,10 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 	err := z.do(ctx, func(c *client.Client) error {
 		n = &node{}
 		var both errgroup.Group
+		var aclStat proto.Stat // the ACL can change between the two reads
 		if acl {
 			both.Go(func() (err error) {
-				n.acl, _, err = c.ACL(ctx, abs)
+				n.acl, aclStat, err = c.ACL(ctx, abs)
 				return err
 			})
 		}
@@ -52,7 +51,7 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 			z.landmarks.record(int64(lastChange(&stat)), &nodeMark{path: abs, stat: stat})
 		}
 		n.data, n.ephemeral, n.czxid = data, stat.EphemeralOwner != 0, stat.Czxid
-		n.version, n.aclVersion, n.counter = stat.Version, stat.Aversion, counterOf(&stat)
+		n.version, n.aclVersion, n.counter = stat.Version, aclStat.Aversion, counterOf(&stat)
 		if err == nil && stat.NumChildren > 0 {
 			n.children, _, err = c.Children(ctx, abs, false)
 		}
@@ -65,30 +64,6 @@ func (z *zkStore) read(ctx context.Context, path string, acl bool) (*node, error
 		return nil, nil
 	}
 	return n, err
-}
-
-// missingParents returns the absolute paths of the missing nodes above the root, from the top.
-func (z *zkStore) missingParents(ctx context.Context) (above []string, err error) {
-	for path := parent(z.root); path != "/"; path = parent(path) {
-		var exists bool
-		err := z.do(ctx, func(c *client.Client) error {
-			_, err := c.Exists(ctx, path, false)
-			exists = err == nil
-			if errors.Is(err, proto.ErrNoNode) {
-				err = nil
-			}
-			return err
-		})
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		if exists {
-			break
-		}
-		above = append(above, path)
-	}
-	slices.Reverse(above)
-	return above, nil
 }
 
 // hasQuotas reports whether the server is known to have quotas at or below the root.

@@ -5,32 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"zebu/internal/client"
 	"zebu/proto"
 )
-
-func (z *zkStore) prepare(ctx context.Context) error {
-	above, err := z.missingParents(ctx)
-	for i := 0; i < len(above) && err == nil; i++ {
-		err = z.createParent(ctx, client.Create{Path: above[i], ACL: client.OpenACL()})
-	}
-	return err
-}
-
-// createParent creates a node above the root, unless it exists.
-func (z *zkStore) createParent(ctx context.Context, n client.Create) error {
-	err := z.do(ctx, func(c *client.Client) error {
-		_, _, err := c.Create(ctx, n)
-		return err
-	})
-	if err != nil && !errors.Is(err, proto.ErrNodeExists) {
-		return fmt.Errorf("%s: %w", n.Path, err)
-	}
-	return nil
-}
 
 func (z *zkStore) write(ctx context.Context, changes []change, done outcome) error {
 	skipped := map[string]bool{}

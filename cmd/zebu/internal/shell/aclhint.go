@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 // aclTimeout limits the reading of an ACL for a hint.
@@ -16,7 +17,8 @@ const aclTimeout = 2 * time.Second
 // addauth cannot help. A client that may not read the node cannot read its ACL either.
 func (c *call) withACLHint(ctx context.Context, err error) error {
 	failed, ok := errors.AsType[*nodeError](err)
-	if !ok || !errors.Is(err, proto.ErrNoAuth) || c.zk == nil {
+	if !ok || !errors.Is(err, proto.ErrNoAuth) || errors.Is(err, treecopy.ErrHiddenACL) ||
+		c.zk == nil {
 		return err
 	}
 	path := failed.path

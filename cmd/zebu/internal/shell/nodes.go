@@ -51,7 +51,7 @@ var nodeCommands = []command{
 				"deleted when it has no children and has not changed for this many milliseconds",
 			},
 			fileFlag,
-			{"p", "", "also create missing parents: persistent, empty and with the open ACL"},
+			{"p", "", "also create missing parents: persistent, empty, with their ancestor's ACL"},
 		},
 	},
 	{

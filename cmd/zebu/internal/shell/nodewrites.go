@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/base64"
 	"strconv"
-	"strings"
 
 	"zebu/internal/client"
 	"zebu/internal/text/userinput"
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 // legacyVersion returns the version from -v, or from argument i, where ZooKeeper 3.4 expected it.
@@ -130,8 +130,8 @@ func create(ctx context.Context, c *call) error {
 	}
 	made, _, err := c.zk.Create(ctx, n)
 	if err == proto.ErrNoNode && c.has("p") {
-		if err := c.createParents(ctx, path); err != nil {
-			return err
+		if err := treecopy.CreateParents(ctx, c.zk, path); err != nil {
+			return withNode(path, err)
 		}
 		made, _, err = c.zk.Create(ctx, n)
 	}
@@ -146,27 +146,6 @@ func create(ctx context.Context, c *call) error {
 	}
 	c.printInfo("Created %s", made)
 	return nil
-}
-
-// createParents creates the missing nodes above path. It does not try those that exist, because
-// their parents may forbid that.
-func (c *call) createParents(ctx context.Context, path string) error {
-	above := path[:strings.LastIndexByte(path, '/')]
-	if above == "" {
-		return nil
-	}
-	n := client.Create{Path: above, ACL: client.OpenACL()}
-	_, _, err := c.zk.Create(ctx, n)
-	if err == proto.ErrNoNode {
-		if err := c.createParents(ctx, above); err != nil {
-			return err
-		}
-		_, _, err = c.zk.Create(ctx, n)
-	}
-	if err == nil || err == proto.ErrNodeExists {
-		return nil
-	}
-	return withPath(above, err)
 }
 
 // missingParent is the error of a create whose parent node does not exist.

@@ -12,6 +12,7 @@ import (
 	"zebu/internal/client"
 	"zebu/internal/text/userinput"
 	"zebu/proto"
+	"zebu/storage/treecopy"
 )
 
 var quotaCommands = []command{
@@ -214,8 +215,12 @@ func (c *call) checkNestedQuotas(
 func (c *call) createQuota(
 	ctx context.Context, zk *client.Client, path, quotaPath string, want quota,
 ) error {
-	if err := makeParents(ctx, zk, quotaPath+limitsNode); err != nil {
-		return err
+	acl, err := treecopy.InheritedACL(ctx, zk, quotaPath+limitsNode)
+	if err == nil {
+		err = treecopy.CreateParents(ctx, zk, quotaPath+limitsNode)
+	}
+	if err != nil {
+		return withNode(quotaPath, err)
 	}
 	for _, n := range []struct {
 		path string
@@ -224,33 +229,13 @@ func (c *call) createQuota(
 		_, _, err := zk.Create(ctx, client.Create{
 			Path: n.path,
 			Data: []byte(n.q.String()),
-			ACL:  client.OpenACL(),
+			ACL:  acl,
 		})
 		if err != nil && err != proto.ErrNodeExists {
 			return withPath(n.path, err)
 		}
 	}
 	return c.emitPath(path, c.warnQuota(ctx, zk, quotaPath, want))
-}
-
-// makeParents creates the missing ancestors of path.
-func makeParents(ctx context.Context, c *client.Client, path string) error {
-	up := parent(path)
-	if up == "/" {
-		return nil
-	}
-	_, err := c.Exists(ctx, up, false)
-	if !isNoNode(err) {
-		return withPath(up, err)
-	}
-	if err := makeParents(ctx, c, up); err != nil {
-		return err
-	}
-	_, _, err = c.Create(ctx, client.Create{Path: up, ACL: client.OpenACL()})
-	if err != nil && err != proto.ErrNodeExists {
-		return withPath(up, err)
-	}
-	return nil
 }
 
 func readQuota(ctx context.Context, c *client.Client, path string) (quota, error) {

@@ -63,7 +63,11 @@ var transferCommands = []command{
 // withNode adds the path of the node that has failed to an error of package treecopy, or else root.
 func withNode(root string, err error) error {
 	if failed, ok := errors.AsType[*treecopy.NodeError](err); ok {
-		return withPath(failed.Path, failed.Err)
+		root, err = failed.Path, failed.Err
+	}
+	if errors.Is(err, treecopy.ErrHiddenACL) {
+		return &hintedError{withPath(root, err), "Missing parents inherit the ACL of this node, so " +
+			"you need admin permission on it. Otherwise create them first, each with its ACL."}
 	}
 	return withPath(root, err)
 }
