@@ -111,6 +111,7 @@ func (a *backupAPI) readPosition(s loopState, p *backupPosition) {
 	r := s.replica
 	p.Zxid, p.Time = r.LastLogged(), time.Now().UTC().Truncate(time.Millisecond)
 	p.Epoch, p.Serving, p.generation = p.Zxid.Epoch(), true, a.store.Generation()
+	p.Ensemble = r.EnsembleID()
 	if m := s.member; m != nil {
 		accepted, _ := m.Epochs()
 		p.Epoch = max(p.Epoch, accepted)

@@ -22,9 +22,9 @@
 // snapshot names its last zxid. The etcd transactions that its key space lacks follow the image,
 // and the receiver applies them.
 //
-// Ensembles have no ids, and different ones use the same zxids. So a history point also has a hash
-// of the transaction's header, which contains a session and a time. A server continues a backup
-// only if it has that transaction.
+// Different ensembles use the same zxids. So a history point also has a hash of the transaction's
+// header, which contains a session and a time. A server continues a backup only if it has that
+// transaction. If the logs are purged, a job compares the ensemble's id, where both sides have one.
 //
 // # Files
 //

@@ -29,7 +29,7 @@ var errInjected = errors.New("injected")
 // healthy follower that has the history of the backup.
 type fakeMember struct {
 	zxid                             proto.Zxid
-	config                           string
+	config, ensemble                 string
 	match                            Match
 	noLeader, wholeLog, majorityDown bool
 	standalone, hangs                bool
@@ -44,7 +44,7 @@ func (m fakeMember) position(id proto.ServerID) *Position {
 	p := positionAt(m.zxid)
 	p.Server, p.Config, p.Match = id, cmp.Or(m.config, threeMembers), cmp.Or(m.match, Same)
 	p.Serving, p.WholeLog, p.MajorityDown = !m.noLeader, m.wholeLog, m.majorityDown
-	p.Epoch, p.Revision = m.epoch, m.revision
+	p.Epoch, p.Revision, p.Ensemble = m.epoch, m.revision, m.ensemble
 	if m.standalone {
 		p.Config = ""
 	}

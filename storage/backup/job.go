@@ -155,7 +155,7 @@ func (j *Job) catchUp(ctx context.Context, b *Backup) (done bool, _ error) {
 }
 
 func (j *Job) servers(ctx context.Context, b *Backup) ([]serverPosition, error) {
-	s, err := j.Client.queryPositions(ctx, b, j.Follow)
+	s, err := j.queryPositions(ctx, b, j.Follow)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ func (j *Job) Plan(ctx context.Context) (server string, remove []string, err err
 	if err != nil {
 		return "", nil, err
 	}
-	p, err := j.Client.queryPositions(ctx, j.dir.newest(), false)
+	p, err := j.queryPositions(ctx, j.dir.newest(), false)
 	if err != nil {
 		return "", nil, err
 	}

@@ -88,6 +88,9 @@ type Position struct {
 	// limit.
 	Revision int64 `json:"revision"`
 
+	// Ensemble is the random id of the ensemble or standalone server, or "" if that is unknown.
+	Ensemble string `json:"ensemble,omitempty"`
+
 	Server  proto.ServerID `json:"server"`
 	Config  string         `json:"config,omitempty"` // a standalone server has none
 	Serving bool           `json:"serving"`

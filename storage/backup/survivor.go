@@ -32,7 +32,7 @@ func (j *Job) once(ctx context.Context) error {
 	if !errors.Is(err, errNoLeader) {
 		return err
 	}
-	s, queryErr := j.Client.queryPositions(ctx, j.dir.newest(), false)
+	s, queryErr := j.queryPositions(ctx, j.dir.newest(), false)
 	if queryErr != nil {
 		return queryErr
 	}

@@ -155,6 +155,28 @@ func TestRolledBackEnsembleIsRefused(t *testing.T) {
 	zebu(t, 0, `\+ "/old"`, "restore", dir, "--old", admins(nodes), "--dry-run")
 }
 
+// TestWipedServersAreRefused passes the zxid of the backup, and leaves no log to compare it with.
+func TestWipedServersAreRefused(t *testing.T) {
+	t.Parallel()
+	s, n, dir := newStore(t), startNode(t), t.TempDir()
+	args := []string{"backup", n.admin, dir, "--keep=1", "--upload", s.url, s.flag}
+	n.create("/old")
+	zebu(t, 0, "Uploaded", args...)
+	n.removeData()
+	start(n)
+	write(n)()
+	r := n.request("GET", "/commands/snapshot?streaming=false", nil, "Authorization", "ip")
+	require.Equal(t, 200, r.StatusCode)
+	n.Kill()
+	start(n)
+	n.create("/new")
+	require.NoError(t, os.Remove(n.path("data/version-2/log.1")))
+	zebu(t, 1, "another ensemble.*new directory", args...)
+	zebu(t, 1, "another ensemble.*new directory", append(args, "--follow", "--keep=2")...)
+	zebu(t, 0, "1 created", "restore", dir, "--path=/old", "--to", n.client, "-n")
+	s.restore(0, "1 created", "--path=/old", "--to", n.client)
+}
+
 func TestFollowAcrossLeaders(t *testing.T) {
 	t.Parallel()
 	nodes, dir := startEnsemble(t), t.TempDir()
