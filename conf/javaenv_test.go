@@ -189,6 +189,23 @@ func TestMisspeltRestrictionStopsTheStart(t *testing.T) {
 		"etcd.caFile=/a":            true,
 		"etcd.maxTxnOp=5":           false,
 		"zebu.admin.anonymous=deny": false,
+
+		"sslQuorom=true":                    true,
+		"sslquorum=TRUE":                    true,
+		"ssl.quorum=true":                   true,
+		"ssl.quorum.ocps=true":              true,
+		"sessionRequireClientSASLAuht=true": true,
+		"admin.enableSever=false":           true,
+		"admin.enableSever=true":            false,
+		"sslQuorom=false":                   false,
+		"sslQuorom=true\nsslQuorum=false":   false,
+		"zookeeper.sslQuorum=true":          false,
+		"sslQuorumReloadCertFiles=true":     false,
+		"ssl.crl.enable=true":               false,
+		"ssl.acl=true":                      false,
+		"enforce.quota.enabled=true":        false,
+		"quorum.auth.enableTls=true":        false,
+		"tcpKeepAliv=true":                  false,
 	} {
 		path := filepath.Join(t.TempDir(), "zoo.cfg")
 		require.NoError(t, os.WriteFile(path, []byte("clientPort=2181\ndataDir=/d\n"+line), 0o600))

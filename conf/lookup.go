@@ -65,16 +65,20 @@ func (l *loader) warnProperty(name string, set Setting) {
 	short, ofZooKeeper := strings.CutPrefix(name, "zookeeper.")
 	d := find(short)
 	hasKnownPrefix := ofZooKeeper || hasZebuPrefix(name)
+	meant := ""
+	if ofZooKeeper && index[short] == nil { // it can be in a group, such as "ssl."
+		meant = l.misspeltSwitch(short, set.Value)
+	}
 	switch {
 	case hasKnownPrefix && isNumberedKey(short), !hasKnownPrefix && d == nil:
 		return
-	case d == nil:
+	case d == nil, meant != "":
 		message := "unknown key"
 		near := cmp.Or(intendedRestriction(short), closestKey(short))
 		if near != "" {
 			message = "unknown; did you mean " + near + "?"
 		}
-		if slices.Contains(ownRestrictions, near) {
+		if meant != "" || slices.Contains(ownRestrictions, near) {
 			l.refuseStart(src, short, message+" That key restricts access, so it is not ignored")
 			return
 		}
@@ -121,12 +125,16 @@ func closestKey(name string) string {
 		if strings.HasSuffix(known, ".") {
 			continue
 		}
-		d := levenshtein.ComputeDistance(strings.ToLower(name), strings.ToLower(known))
-		if d < distance {
+		if d := editDistance(name, known); d < distance {
 			best, distance = known, d
 		}
 	}
 	return best
+}
+
+// editDistance ignores case.
+func editDistance(a, b string) int {
+	return levenshtein.ComputeDistance(strings.ToLower(a), strings.ToLower(b))
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

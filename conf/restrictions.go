@@ -37,11 +37,32 @@ var restrictionPrefixes = []string{
 }
 
 // ownRestrictions are zebu's own keys without which a server would be more open than intended. A
-// misspelt one stops the start. ZooKeeper's keys do not, because ZooKeeper ignores those too.
+// misspelt one stops the start.
 var ownRestrictions = []string{
 	"etcd.certFile", "etcd.trustedCAFile", "etcd.clientCertAuth",
 	"etcd.clientCrlFile", "zebu.ssl.crlFile", "zebu.ssl.quorum.crlFile",
 	"etcd.clientCertAllowedCN", "etcd.clientCertAllowedHostname", socketKey,
+}
+
+// zooKeeperSwitches are ZooKeeper's switches that restrict access, each with the value that does.
+var zooKeeperSwitches = map[string]string{
+	"sslQuorum": "true", "quorum.auth.enableSasl": "true",
+	"quorum.auth.serverRequireSasl": "true", "quorum.auth.learnerRequireSasl": "true",
+	"sessionRequireClientSASLAuth": "true", "enforce.auth.enabled": "true",
+	"admin.enableServer": "false", "admin.forceHttps": "true", "admin.needClientAuth": "true",
+	"ssl.crl": "true", "ssl.ocsp": "true", "ssl.quorum.crl": "true", "ssl.quorum.ocsp": "true",
+}
+
+// misspeltSwitch returns the one of zooKeeperSwitches that an unknown key fails to turn on, or "".
+// ZooKeeper starts with such a key, and vendors add their own, so only an obvious typo counts.
+func (l *loader) misspeltSwitch(key, value string) string {
+	near := closestKey(key)
+	on, isSwitch := zooKeeperSwitches[near]
+	_, isSet := l.c.settings[near]
+	if isSwitch && !isSet && strings.EqualFold(value, on) && editDistance(key, near) <= 2 {
+		return near
+	}
+	return ""
 }
 
 // intendedRestriction returns the one of ownRestrictions that an unknown key is a likely
