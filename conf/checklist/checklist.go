@@ -27,6 +27,9 @@ const (
 	CompactionKey = "etcd.autoCompactionRetention"
 )
 
+// WordsKey is the key of the row that 'zebu config check' reports too.
+const WordsKey = "4lw.commands.whitelist"
+
 const moveData = "The operating system deletes files there. Move the data to a directory such as " +
 	"/var/lib/zebu."
 
@@ -48,6 +51,17 @@ var rows = []Row{
 		Problem: "zebu.session.derivedPasswords is true",
 		Remedy:  "Any client can take over a session. Remove the setting, unless you are rolling back.",
 		fails:   func(c *conf.Config) bool { return c.Session.DerivedPasswords },
+	},
+	{
+		Key:     WordsKey,
+		Problem: "4lw.commands.whitelist allows cons, dump, wchc or wchp",
+		Remedy: "They show sessions and paths to any client, despite ACLs. List only other " +
+			"commands, and not *.",
+		fails: func(c *conf.Config) bool {
+			return slices.ContainsFunc(c.FourLetterWords, func(word string) bool {
+				return slices.Contains([]string{"cons", "dump", "wchc", "wchp", "*"}, word)
+			})
+		},
 	},
 	{
 		Key:     DataDirKey,

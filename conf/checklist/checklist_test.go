@@ -15,6 +15,7 @@ func TestUnfit(t *testing.T) {
 	const fit = "clientPort=2181\ndataDir=/tmpdata\nautopurge.purgeInterval=1\n"
 	const noAdmin, metrics = "admin.enableServer=false\n", "metricsProvider.className"
 	const provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
+	const words = "4lw.commands.whitelist"
 	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
 	for lines, want := range map[string]string{
 		"":                                     "",
@@ -29,6 +30,12 @@ func TestUnfit(t *testing.T) {
 		noAdmin + provider:                     "",
 		noAdmin + provider + "metricsProvider.httpHost=localhost": metrics,
 		"zebu.session.derivedPasswords=true":                      "zebu.session.derivedPasswords",
+		words + "=ruok, mntr,conf,wchs":                           "",
+		words + "=*":                                              words,
+		words + "=ruok, cons":                                     words,
+		words + "=dump":                                           words,
+		words + "=wchc":                                           words,
+		words + "=wchp":                                           words,
 		"dataDir=/tmp/zookeeper":                                  "dataDir",
 		"dataLogDir=/data/../dev/shm":                             "dataLogDir",
 		"autopurge.purgeInterval=0":                               "autopurge.purgeInterval",

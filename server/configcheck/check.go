@@ -3,9 +3,11 @@ package configcheck
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"zebu/conf"
+	"zebu/conf/checklist"
 )
 
 // Result is what 'zebu config check' has found.
@@ -19,6 +21,7 @@ type Result struct {
 func Check(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
 	warnOfAdminPassword(c)
+	warnOfWords(c)
 	WarnOfLostOptions(c)
 	tls := checkCerts(c, time.Now())
 	errs = slices.Concat(errs, fileErrors(c), tls.apply(c), machineErrors(c))
@@ -29,7 +32,24 @@ func Check(o conf.Options) *Result {
 func CheckForOtherMachine(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
 	warnOfAdminPassword(c)
+	warnOfWords(c)
 	return &Result{Config: c, Errors: slices.DeleteFunc(errs, IsMissingMyID)}
+}
+
+// warnOfWords warns of the four-letter commands that bypass ACLs.
+func warnOfWords(c *conf.Config) {
+	for _, row := range checklist.Unfit(c) {
+		if row.Key == checklist.WordsKey {
+			message := strings.TrimPrefix(row.Problem, row.Key+" ") + ". " +
+				strings.TrimSuffix(row.Remedy, ".")
+			c.Warn(conf.Warning{
+				Source:   c.SourceOf(row.Key),
+				Key:      row.Key,
+				Message:  message,
+				Severity: conf.Serious,
+			})
+		}
+	}
 }
 
 // Err returns the errors as one error, or nil if there are none.
