@@ -46,11 +46,19 @@ var ownRestrictions = []string{
 
 // zooKeeperSwitches are ZooKeeper's switches that restrict access, each with the value that does.
 var zooKeeperSwitches = map[string]string{
-	"sslQuorum": "true", "quorum.auth.enableSasl": "true",
-	"quorum.auth.serverRequireSasl": "true", "quorum.auth.learnerRequireSasl": "true",
-	"sessionRequireClientSASLAuth": "true", "enforce.auth.enabled": "true",
-	"admin.enableServer": "false", "admin.forceHttps": "true", "admin.needClientAuth": "true",
-	"ssl.crl": "true", "ssl.ocsp": "true", "ssl.quorum.crl": "true", "ssl.quorum.ocsp": "true",
+	"sslQuorum":                      "true",
+	"quorum.auth.enableSasl":         "true",
+	"quorum.auth.serverRequireSasl":  "true",
+	"quorum.auth.learnerRequireSasl": "true",
+	"sessionRequireClientSASLAuth":   "true",
+	"enforce.auth.enabled":           "true",
+	"admin.enableServer":             "false",
+	"admin.forceHttps":               "true",
+	"admin.needClientAuth":           "true",
+	"ssl.crl":                        "true",
+	"ssl.ocsp":                       "true",
+	"ssl.quorum.crl":                 "true",
+	"ssl.quorum.ocsp":                "true",
 }
 
 // misspeltSwitch returns the one of zooKeeperSwitches that an unknown key fails to turn on, or "".

@@ -33,6 +33,7 @@ func CheckForOtherMachine(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
 	warnOfAdminPassword(c)
 	warnOfWords(c)
+	errs = append(errs, c.StartErrors()...)
 	return &Result{Config: c, Errors: slices.DeleteFunc(errs, IsMissingMyID)}
 }
 

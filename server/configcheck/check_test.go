@@ -22,3 +22,8 @@ func TestWarnsOfWordsThatBypassACLs(t *testing.T) {
 		}
 	}
 }
+
+func TestMisspeltRestrictionIsAnErrorForOtherMachine(t *testing.T) {
+	o := conf.Options{Args: []string{"0", t.TempDir()}, Define: []string{"zookeeper.sslQuorom=true"}}
+	assert.ErrorContains(t, CheckForOtherMachine(o).Err(), "did you mean sslQuorum")
+}
