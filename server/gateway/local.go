@@ -10,8 +10,7 @@ import (
 
 // localClient returns a client that calls the services of this server directly. etcd's services for
 // locks and elections need it, because they are written as clients. They pass on the context of the
-// original call, so their requests have the permissions of its user. Only the deletion of a failed
-// call's key has none.
+// original call, so their requests have the permissions of its user.
 func (s *Server) localClient() *clientv3.Client {
 	c := clientv3.NewCtxClient(context.Background(), clientv3.WithZapLogger(s.Log))
 	c.KV = clientv3.NewKVFromKVClient(adapter.KvServerToKvClient(&kvServer{s}), c)
@@ -19,12 +18,12 @@ func (s *Server) localClient() *clientv3.Client {
 	c.Lease = noKeepAlives{clientv3.NewLeaseFromLeaseClient(leases, c, time.Second)}
 	watches := adapter.WatchServerToWatchClient(&watchServer{Server: s})
 	open := func() clientv3.Watcher { return clientv3.NewWatchFromWatchClient(watches, c) }
-	c.Watcher = callersWatcher{Watcher: open(), open: open, stopping: s.stopping}
+	c.Watcher = callersWatcher{Watcher: open(), open: open}
 	return c
 }
 
-// noKeepAlives is a client for leases that never renews one. Each call of a lock or an election
-// starts keepalives for its lease and cancels them at once. clientv3 would sometimes send one all
+// noKeepAlives is a client for leases that never renews one. The calls of etcd's Election service
+// start keepalives for their lease and cancel them at once. clientv3 would sometimes send one all
 // the same. It would also start goroutines, and Close can wait for ever if it comes at that moment.
 type noKeepAlives struct{ clientv3.Lease }
 
@@ -45,7 +44,6 @@ func (noKeepAlives) KeepAlive(
 type callersWatcher struct {
 	clientv3.Watcher // for the other methods, which etcd's services do not call
 	open             func() clientv3.Watcher
-	stopping         context.Context
 }
 
 // Watch implements clientv3.Watcher.
@@ -53,10 +51,6 @@ func (w callersWatcher) Watch(
 	ctx context.Context, key string, o ...clientv3.OpOption,
 ) clientv3.WatchChan {
 	own := w.open()
-	forget := cancelAtStop(ctx, w.stopping)
-	context.AfterFunc(ctx, func() {
-		forget()
-		_ = own.Close()
-	})
+	context.AfterFunc(ctx, func() { _ = own.Close() })
 	return own.Watch(ctx, key, o...)
 }

@@ -242,8 +242,8 @@ func (s *Server) Certificates() *certs.Source {
 // HTTP, etcd serves it through net/http, which has no limit. Clients depend on that.
 func (s *Server) newGRPCServers(settings []grpc.ServerOption) {
 	maintenance, health := newMaintenanceServer(s), s.newHealthServer()
-	locks := lockServer{v3lock.NewLockServer(s.local), s.stopping}
-	elections := electionServer{v3election.NewElectionServer(s.local), s.stopping}
+	locks := lockServer{v3lock.NewLockServer(s.local), s}
+	elections := electionServer{v3election.NewElectionServer(s.local), s}
 	newServer := func(pings keepalive.EnforcementPolicy) *grpc.Server {
 		g := grpc.NewServer(append(settings, grpc.KeepaliveEnforcementPolicy(pings))...)
 		g.RegisterService(&kvService, &kvServer{s})
@@ -330,7 +330,7 @@ func (s *Server) end(ctx context.Context) {
 	}()
 	select {
 	case <-graceful:
-		_ = s.local.Close() // no earlier; see waiters.go
+		_ = s.local.Close() // no earlier, so that waiting calls can delete their keys
 	case <-ctx.Done():
 		_ = s.local.Close()
 		s.grpc.Stop()

@@ -1,70 +1,165 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 )
 
-// This file ends the calls that wait for a lock or an election when the server stops.
+// This file has the calls that wait for a lock or an election. Each puts a key under the name, and
+// the oldest key wins. A call that fails deletes its key.
 //
-// Such a call has put a key, and watches the one before it. If it is cancelled, it tries to delete
-// its key through the local client. That must be over before the caller gets its answer. The caller
-// may repeat the call at another member, find the key and get the lock, and a late deletion would
-// then give the lock to a second client. So the local client is closed only after these calls, or
-// when the time for the stop is over.
-//
-// A stop cancels a call only while it watches. If it did so during the put, the key would stay.
+// The caller may meanwhile have repeated the call with the same lease, and so with the same key. A
+// late deletion must not take the lock from it. So every call writes the key, even if it exists,
+// and succeeds only while that write is the last one. A deletion has the same condition. A call
+// whose write finds the key in first place succeeds immediately, and so deletes nothing.
+
+// defaultLockTTL is the time to live of the lease for a call that names none, in seconds.
+const defaultLockTTL = 60
+
+var errWatchEnded = errors.New("the watch on the previous waiter has ended")
 
 // lockServer is etcd's Lock service.
 type lockServer struct {
 	v3lockpb.LockServer
-	stopping context.Context
+	server *Server
 }
 
 // Lock implements v3lockpb.LockServer.
 func (s lockServer) Lock(
 	ctx context.Context, r *v3lockpb.LockRequest,
 ) (*v3lockpb.LockResponse, error) {
-	return waitUntilStop(ctx, s.stopping, s.LockServer.Lock, r)
+	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, "", clientv3.WithIgnoreValue())
+	if err != nil {
+		return nil, err
+	}
+	return &v3lockpb.LockResponse{Header: header, Key: kv.Key}, nil
 }
 
 // electionServer is etcd's Election service.
 type electionServer struct {
 	v3electionpb.ElectionServer
-	stopping context.Context
+	server *Server
 }
 
 // Campaign implements v3electionpb.ElectionServer.
 func (s electionServer) Campaign(
 	ctx context.Context, r *v3electionpb.CampaignRequest,
 ) (*v3electionpb.CampaignResponse, error) {
-	return waitUntilStop(ctx, s.stopping, s.ElectionServer.Campaign, r)
+	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, string(r.Value))
+	if err != nil {
+		return nil, err
+	}
+	leader := v3electionpb.LeaderKey{
+		Name:  r.Name,
+		Key:   kv.Key,
+		Rev:   kv.CreateRevision,
+		Lease: kv.Lease,
+	}
+	return &v3electionpb.CampaignResponse{Header: header, Leader: &leader}, nil
 }
 
-// cancelKey is the key of the function that cancels a waiting call, in the call's context.
-type cancelKey struct{}
+// acquire waits until the lease's key is the oldest under name. ifExists are options for the put.
+func (s *Server) acquire(
+	ctx context.Context, name []byte, lease int64, value string, ifExists ...clientv3.OpOption,
+) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
+	id := clientv3.LeaseID(lease)
+	if id == clientv3.NoLease {
+		granted, err := s.local.Grant(ctx, defaultLockTTL)
+		if err != nil {
+			return nil, nil, s.orStopped(err)
+		}
+		id = granted.ID
+	}
+	prefix := string(name) + "/"
+	key := fmt.Sprintf("%s%x", prefix, id)
+	create := clientv3.OpPut(key, value, clientv3.WithLease(id))
+	rewrite := clientv3.OpPut(key, value, append(ifExists, clientv3.WithLease(id))...)
+	own, oldest := clientv3.OpGet(key), clientv3.OpGet(prefix, clientv3.WithFirstCreate()...)
+	for {
+		put, err := s.local.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
+			Then(create, own, oldest).Else(rewrite, own, oldest).Commit()
+		if err != nil {
+			return nil, nil, s.orStopped(err)
+		}
+		kv := put.Responses[1].GetResponseRange().Kvs[0]
+		if string(put.Responses[2].GetResponseRange().Kvs[0].Key) == key {
+			return kv, put.Header, nil
+		}
+		now, err := s.awaitTurn(ctx, prefix, kv)
+		switch {
+		case err != nil:
+			s.withdraw(ctx, kv)
+			return nil, nil, s.orStopped(err)
+		case len(now.Kvs) == 0:
+			return nil, nil, concurrency.ErrSessionExpired
+		case now.Kvs[0].ModRevision == kv.ModRevision:
+			return kv, now.Header, nil
+		}
+	}
+}
 
-// waitUntilStop makes a call that its watches can cancel with cancelAtStop.
-func waitUntilStop[Request, Response any](
-	ctx, stopping context.Context, call func(context.Context, Request) (Response, error), r Request,
-) (Response, error) {
+// awaitTurn waits until no key under prefix is older than kv, and then reads kv again. A stop of
+// the server ends it. If a stop interrupted the put instead, the key could stay.
+func (s *Server) awaitTurn(
+	ctx context.Context, prefix string, kv *mvccpb.KeyValue,
+) (*clientv3.GetResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	resp, err := call(context.WithValue(ctx, cancelKey{}, cancel), r)
-	if err != nil && stopping.Err() != nil {
-		err = errStopped
+	defer context.AfterFunc(s.stopping, cancel)()
+	previous := append(clientv3.WithLastCreate(), clientv3.WithMaxCreateRev(kv.CreateRevision-1))
+	for {
+		ahead, err := s.local.Get(ctx, prefix, previous...)
+		if err != nil {
+			return nil, err
+		}
+		if len(ahead.Kvs) == 0 {
+			return s.local.Get(ctx, string(kv.Key))
+		}
+		if err := s.awaitDeletion(ctx, string(ahead.Kvs[0].Key), ahead.Header.Revision); err != nil {
+			return nil, err
+		}
 	}
-	return resp, err
 }
 
-// cancelAtStop cancels the call of waitUntilStop to which ctx belongs when the server stops, unless
-// forget is called before. It does nothing for other calls.
-func cancelAtStop(ctx, stopping context.Context) (forget func() bool) {
-	cancel, ok := ctx.Value(cancelKey{}).(context.CancelFunc)
-	if !ok {
-		return func() bool { return false }
+func (s *Server) awaitDeletion(ctx context.Context, key string, since int64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	isDeletion := func(e *clientv3.Event) bool { return e.Type == mvccpb.DELETE }
+	var err error
+	for r := range s.local.Watch(ctx, key, clientv3.WithRev(since)) {
+		if slices.ContainsFunc(r.Events, isDeletion) {
+			return nil
+		}
+		err = r.Err()
 	}
-	return context.AfterFunc(stopping, cancel)
+	return cmp.Or(err, ctx.Err(), errWatchEnded)
+}
+
+// withdraw deletes a failed call's key with the caller's permissions, unless it has been written
+// since. Only the end of a stop interrupts it. If it fails, the key stays until its lease ends.
+func (s *Server) withdraw(ctx context.Context, kv *mvccpb.KeyValue) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(s.local.Ctx(), cancel)()
+	key := string(kv.Key)
+	isUnchanged := clientv3.Compare(clientv3.ModRevision(key), "=", kv.ModRevision)
+	_, _ = s.local.Txn(ctx).If(isUnchanged).Then(clientv3.OpDelete(key)).Commit() // see above
+}
+
+// orStopped replaces err during a stop, so that the caller continues at another member.
+func (s *Server) orStopped(err error) error {
+	if s.stopping.Err() != nil {
+		return errStopped
+	}
+	return err
 }

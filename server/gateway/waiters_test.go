@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -13,12 +14,14 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"zebu/mvcc"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // distantNode is a node whose writes are still on their way if the caller does not wait for them.
@@ -33,22 +36,24 @@ func (n distantNode) Propose(
 	return n.Node.Propose(ctx, r)
 }
 
+var acquirers = map[string]func(ctx context.Context, conn *grpc.ClientConn, lease int64) error{
+	"lock": func(ctx context.Context, conn *grpc.ClientConn, lease int64) error {
+		r := &v3lockpb.LockRequest{Name: []byte("queue"), Lease: lease}
+		_, err := v3lockpb.NewLockClient(conn).Lock(ctx, r)
+		return err
+	},
+	"election": func(ctx context.Context, conn *grpc.ClientConn, lease int64) error {
+		r := &v3electionpb.CampaignRequest{Name: []byte("queue"), Lease: lease}
+		_, err := v3electionpb.NewElectionClient(conn).Campaign(ctx, r)
+		return err
+	},
+}
+
 // TestStopEndsWaiters checks that callers are told to go on with another member, and that their
 // keys are deleted. The calls name no lease, so each gets its own.
 func TestStopEndsWaiters(t *testing.T) {
 	const waiters = 100
-	name := []byte("queue")
-	for kind, acquire := range map[string]func(context.Context, *grpc.ClientConn) error{
-		"lock": func(ctx context.Context, conn *grpc.ClientConn) error {
-			_, err := v3lockpb.NewLockClient(conn).Lock(ctx, &v3lockpb.LockRequest{Name: name})
-			return err
-		},
-		"election": func(ctx context.Context, conn *grpc.ClientConn) error {
-			r := &v3electionpb.CampaignRequest{Name: name}
-			_, err := v3electionpb.NewElectionClient(conn).Campaign(ctx, r)
-			return err
-		},
-	} {
+	for kind, acquire := range acquirers {
 		t.Run(kind, func(t *testing.T) {
 			ctx := testContext(t)
 			node := distantNode{must.Get(gatewaytest.New(gatewaytest.Options{}))(t)}
@@ -61,11 +66,11 @@ func TestStopEndsWaiters(t *testing.T) {
 			s := &server{addr: l.Addr().String()}
 			conn := s.dial(t)
 			queue := s.client(t).Watch(ctx, "queue/", clientv3.WithPrefix(), clientv3.WithRev(1))
-			require.NoError(t, acquire(ctx, conn))
+			require.NoError(t, acquire(ctx, conn, 0))
 			var callers sync.WaitGroup
 			for range waiters {
 				callers.Go(func() {
-					if err := acquire(ctx, conn); status.Code(err) != codes.Unavailable {
+					if err := acquire(ctx, conn, 0); status.Code(err) != codes.Unavailable {
 						t.Errorf("got %v, want Unavailable", err)
 					}
 				})
@@ -80,6 +85,128 @@ func TestStopEndsWaiters(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowNode can delay one write at a time.
+type slowNode struct {
+	*gatewaytest.Node
+	delays chan delay
+}
+
+type delay struct {
+	until   context.Context
+	applied chan struct{}
+}
+
+func (n slowNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error) {
+	select {
+	case d := <-n.delays:
+		<-d.until.Done()
+		defer close(d.applied)
+	default:
+	}
+	return n.Node.Propose(ctx, r)
+}
+
+// queue is a lock or an election that lease 1 holds. All its calls need a user. It runs in real
+// time, because the clock of synctest stops while etcd's client watches.
+type queue struct {
+	t       *testing.T
+	ctx     context.Context
+	conn    *grpc.ClientConn
+	node    slowNode
+	acquire func(ctx context.Context, conn *grpc.ClientConn, lease int64) error
+}
+
+func forEachQueue(t *testing.T, test func(t *testing.T, q queue)) {
+	for kind, acquire := range acquirers {
+		t.Run(kind, func(t *testing.T) {
+			node := slowNode{newNode(t, gatewaytest.Options{}), make(chan delay, 1)}
+			s := startInside(t, node, gateway.Options{Authenticator: prefixAuth{}})
+			ctx := metadata.AppendToOutgoingContext(testContext(t), "token", "q")
+			q := queue{t, ctx, s.dial(t), node, acquire}
+			for _, id := range []int64{1, 2} {
+				r := &pb.LeaseGrantRequest{ID: id, TTL: 600}
+				must.Get(pb.NewLeaseClient(q.conn).LeaseGrant(ctx, r))(t)
+			}
+			require.NoError(t, acquire(ctx, q.conn, 1))
+			test(t, q)
+		})
+	}
+}
+
+// call starts a call with lease 2.
+func (q queue) call() (result chan error, cancel func()) {
+	ctx, cancel := context.WithCancel(q.ctx)
+	q.t.Cleanup(cancel)
+	result = make(chan error, 1)
+	go func() { result <- q.acquire(ctx, q.conn, 2) }()
+	return result, cancel
+}
+
+func (q queue) awaitWaiters(n int) {
+	wait.Until(q.t, "the waiting calls", func() bool { return q.node.Status().Watches == n })
+}
+
+// delayWrite delays the write that cause leads to, until the result is called.
+func (q queue) delayWrite(cause func()) (apply func()) {
+	until, end := context.WithCancel(q.ctx)
+	d := delay{until, make(chan struct{})}
+	q.node.delays <- d
+	cause()
+	wait.Until(q.t, "the write", func() bool { return len(q.node.delays) == 0 })
+	return func() { end(); <-d.applied }
+}
+
+func (q queue) delete(key string) {
+	must.Get(pb.NewKVClient(q.conn).DeleteRange(q.ctx, &pb.DeleteRangeRequest{Key: []byte(key)}))(q.t)
+}
+
+func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		_, cancel := q.call()
+		q.awaitWaiters(1)
+		cancel()
+		wait.Until(t, "only the holder's key", func() bool { return countKeys(t, q.node) == 1 })
+	})
+}
+
+func TestLateDeletionSparesTheRepeatedCall(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		_, cancel := q.call()
+		q.awaitWaiters(1)
+		applyDeletion := q.delayWrite(cancel)
+		q.delete("queue/1")
+		require.NoError(t, q.acquire(q.ctx, q.conn, 2))
+		applyDeletion()
+		assert.EqualValues(t, 1, countKeys(t, q.node), "the holder's key")
+	})
+}
+
+func TestLatePutAndDeletionSpareTheRepeatedCall(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		var cancel func()
+		applyPut := q.delayWrite(func() { _, cancel = q.call() })
+		repeated, _ := q.call()
+		q.awaitWaiters(1)
+		applyPut()
+		q.awaitWaiters(2)
+		applyDeletion := q.delayWrite(cancel)
+		q.delete("queue/1")
+		require.NoError(t, <-repeated)
+		applyDeletion()
+		assert.EqualValues(t, 1, countKeys(t, q.node), "the holder's key")
+	})
+}
+
+func TestWaiterWithoutItsKeyGetsNothing(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		result, _ := q.call()
+		q.awaitWaiters(1)
+		q.delete("queue/2")
+		q.delete("queue/1")
+		assert.ErrorContains(t, <-result, "session is expired")
+	})
 }
 
 func countKeys(t *testing.T, node gateway.Node) (n int64) {

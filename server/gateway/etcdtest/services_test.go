@@ -72,7 +72,6 @@ func TestLocksAndElections(t *testing.T) {
 		}
 		lock := func(lease int64) { note(locks.Lock(ctx, &v3lockpb.LockRequest{Name: b("l"), Lease: lease})) }
 		lock(1)
-		lock(1)
 		lock(99)
 		waited := make(chan string, 1)
 		go func() { waited <- outcome(locks.Lock(ctx, &v3lockpb.LockRequest{Name: b("l"), Lease: 2})) }()
@@ -96,6 +95,9 @@ func TestLocksAndElections(t *testing.T) {
 		note(elections.Resign(ctx, &v3electionpb.ResignRequest{}))
 		note(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: b("three")}))
 		note(elections.Leader(ctx, leader))
-		return transcript
+		// A repeated call uses a revision only in zebu.
+		again, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: b("l"), Lease: 2})
+		require.NoError(t, err)
+		return append(transcript, string(again.Key))
 	})
 }
