@@ -20,8 +20,8 @@ import (
 //
 // The caller may meanwhile have repeated the call with the same lease, and so with the same key. A
 // late deletion must not take the lock from it. So every call writes the key, even if it exists,
-// and succeeds only while that write is the last one. A deletion has the same condition. A call
-// whose write finds the key in first place succeeds immediately, and so deletes nothing.
+// and deletes it only if that write is still the last one. To succeed, it must be the last writer
+// when the key is the oldest. A later call then succeeds immediately, and so deletes nothing.
 
 // defaultLockTTL is the time to live of the lease for a call that names none, in seconds.
 const defaultLockTTL = 60
@@ -38,7 +38,12 @@ type lockServer struct {
 func (s lockServer) Lock(
 	ctx context.Context, r *v3lockpb.LockRequest,
 ) (*v3lockpb.LockResponse, error) {
-	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, "", clientv3.WithIgnoreValue())
+	put := func(key string, lease clientv3.LeaseID) clientv3.Op {
+		isNew := clientv3.Compare(clientv3.CreateRevision(key), "=", 0)
+		create := clientv3.OpPut(key, "", clientv3.WithLease(lease))
+		return clientv3.OpTxn([]clientv3.Cmp{isNew}, []clientv3.Op{create}, []clientv3.Op{rewrite(key)})
+	}
+	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, put)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +60,10 @@ type electionServer struct {
 func (s electionServer) Campaign(
 	ctx context.Context, r *v3electionpb.CampaignRequest,
 ) (*v3electionpb.CampaignResponse, error) {
-	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, string(r.Value))
+	put := func(key string, lease clientv3.LeaseID) clientv3.Op {
+		return clientv3.OpPut(key, string(r.Value), clientv3.WithLease(lease))
+	}
+	kv, header, err := s.server.acquire(ctx, r.Name, r.Lease, put)
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +76,9 @@ func (s electionServer) Campaign(
 	return &v3electionpb.CampaignResponse{Header: header, Leader: &leader}, nil
 }
 
-// acquire waits until the lease's key is the oldest under name. ifExists are options for the put.
+// acquire waits until the lease's key is the oldest under name. put returns the write of that key.
 func (s *Server) acquire(
-	ctx context.Context, name []byte, lease int64, value string, ifExists ...clientv3.OpOption,
+	ctx context.Context, name []byte, lease int64, put func(string, clientv3.LeaseID) clientv3.Op,
 ) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
 	id := clientv3.LeaseID(lease)
 	if id == clientv3.NoLease {
@@ -82,51 +90,68 @@ func (s *Server) acquire(
 	}
 	prefix := string(name) + "/"
 	key := fmt.Sprintf("%s%x", prefix, id)
-	create := clientv3.OpPut(key, value, clientv3.WithLease(id))
-	rewrite := clientv3.OpPut(key, value, append(ifExists, clientv3.WithLease(id))...)
-	own, oldest := clientv3.OpGet(key), clientv3.OpGet(prefix, clientv3.WithFirstCreate()...)
-	for {
-		put, err := s.local.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
-			Then(create, own, oldest).Else(rewrite, own, oldest).Commit()
-		if err != nil {
-			return nil, nil, s.orStopped(err)
-		}
-		kv := put.Responses[1].GetResponseRange().Kvs[0]
-		if string(put.Responses[2].GetResponseRange().Kvs[0].Key) == key {
-			return kv, put.Header, nil
-		}
-		now, err := s.awaitTurn(ctx, prefix, kv)
-		switch {
-		case err != nil:
-			s.withdraw(ctx, kv)
-			return nil, nil, s.orStopped(err)
-		case len(now.Kvs) == 0:
-			return nil, nil, concurrency.ErrSessionExpired
-		case now.Kvs[0].ModRevision == kv.ModRevision:
-			return kv, now.Header, nil
-		}
+	oldest := clientv3.OpGet(prefix, clientv3.WithFirstCreate()...)
+	queued, err := s.local.Txn(ctx).Then(put(key, id), clientv3.OpGet(key), oldest).Commit()
+	if err != nil {
+		return nil, nil, s.orStopped(err)
 	}
+	kv := queued.Responses[1].GetResponseRange().Kvs[0]
+	if string(queued.Responses[2].GetResponseRange().Kvs[0].Key) == key {
+		return kv, queued.Header, nil
+	}
+	var header *pb.ResponseHeader
+	if err = s.awaitTurn(ctx, prefix, kv); err == nil {
+		header, err = s.confirm(ctx, kv)
+	}
+	if err != nil {
+		s.withdraw(ctx, kv)
+		return nil, nil, s.orStopped(err)
+	}
+	return kv, header, nil
 }
 
-// awaitTurn waits until no key under prefix is older than kv, and then reads kv again. A stop of
-// the server ends it. If a stop interrupted the put instead, the key could stay.
-func (s *Server) awaitTurn(
-	ctx context.Context, prefix string, kv *mvccpb.KeyValue,
-) (*clientv3.GetResponse, error) {
+// confirm checks that kv still exists. If another call has written it since, confirm writes it too.
+func (s *Server) confirm(ctx context.Context, kv *mvccpb.KeyValue) (*pb.ResponseHeader, error) {
+	key := string(kv.Key)
+	now, err := s.local.Get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if len(now.Kvs) == 0 {
+		return nil, concurrency.ErrSessionExpired
+	}
+	if now.Kvs[0].ModRevision == kv.ModRevision {
+		return now.Header, nil
+	}
+	isSame := clientv3.Compare(clientv3.CreateRevision(key), "=", kv.CreateRevision)
+	written, err := s.local.Txn(ctx).If(isSame).Then(rewrite(key)).Commit()
+	if err != nil {
+		return nil, err
+	}
+	if !written.Succeeded {
+		return nil, concurrency.ErrSessionExpired
+	}
+	return written.Header, nil
+}
+
+func rewrite(key string) clientv3.Op {
+	return clientv3.OpPut(key, "", clientv3.WithIgnoreValue(), clientv3.WithIgnoreLease())
+}
+
+// awaitTurn waits until no key under prefix is older than kv. A stop of the server ends it. If a
+// stop interrupted the put instead, the key could stay.
+func (s *Server) awaitTurn(ctx context.Context, prefix string, kv *mvccpb.KeyValue) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
 	previous := append(clientv3.WithLastCreate(), clientv3.WithMaxCreateRev(kv.CreateRevision-1))
 	for {
 		ahead, err := s.local.Get(ctx, prefix, previous...)
-		if err != nil {
-			return nil, err
-		}
-		if len(ahead.Kvs) == 0 {
-			return s.local.Get(ctx, string(kv.Key))
+		if err != nil || len(ahead.Kvs) == 0 {
+			return err
 		}
 		if err := s.awaitDeletion(ctx, string(ahead.Kvs[0].Key), ahead.Header.Revision); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }

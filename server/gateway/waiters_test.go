@@ -2,7 +2,9 @@ package gateway_test
 
 import (
 	"context"
+	"errors"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 
@@ -159,7 +161,8 @@ func (q queue) delayWrite(cause func()) (apply func()) {
 }
 
 func (q queue) delete(key string) {
-	must.Get(pb.NewKVClient(q.conn).DeleteRange(q.ctx, &pb.DeleteRangeRequest{Key: []byte(key)}))(q.t)
+	_, err := pb.NewKVClient(q.conn).DeleteRange(q.ctx, &pb.DeleteRangeRequest{Key: []byte(key)})
+	assert.NoError(q.t, err)
 }
 
 func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
@@ -207,6 +210,46 @@ func TestWaiterWithoutItsKeyGetsNothing(t *testing.T) {
 		q.delete("queue/1")
 		assert.ErrorContains(t, <-result, "session is expired")
 	})
+}
+
+func TestOvertakenCallDoesNotRetakeAReleasedLock(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		first, _ := q.call()
+		q.awaitWaiters(1)
+		second, _ := q.call()
+		q.awaitWaiters(2)
+		// The write after this deletion is that of the first call.
+		var deleting sync.WaitGroup
+		defer deleting.Wait()
+		applyDeletion := q.delayWrite(func() { deleting.Go(func() { q.delete("queue/1") }) })
+		applyRewrite := q.delayWrite(applyDeletion)
+		require.NoError(t, <-second)
+		q.delete("queue/2")
+		applyRewrite()
+		assert.ErrorContains(t, <-first, "session is expired")
+		assert.Zero(t, countKeys(t, q.node))
+	})
+}
+
+func TestOvertakenCampaignKeepsTheNewerValue(t *testing.T) {
+	s := start(t, gatewaytest.Options{}, gateway.Options{})
+	c, ctx := s.client(t), testContext(t)
+	must.Get(c.Put(ctx, "e/leader", ""))(t)
+	lease := must.Get(c.Grant(ctx, 600))(t).ID
+	elections, results := v3electionpb.NewElectionClient(s.dial(t)), make(chan error, 2)
+	newer := strings.Repeat("n", 1<<20) // more than half of the limit for requests
+	for i, value := range []string{"old", newer} {
+		r := &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: int64(lease), Value: []byte(value)}
+		go func() {
+			_, err := elections.Campaign(ctx, r)
+			results <- err
+		}()
+		wait.Until(t, "the call to wait", func() bool { return s.node.Status().Watches == i+1 })
+	}
+	must.Get(c.Delete(ctx, "e/leader"))(t)
+	require.NoError(t, errors.Join(<-results, <-results))
+	leader := must.Get(elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")}))(t)
+	assert.Len(t, leader.Kv.Value, len(newer))
 }
 
 func countKeys(t *testing.T, node gateway.Node) (n int64) {
