@@ -2,6 +2,7 @@ package conf
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -24,6 +25,10 @@ func decodePadded(data []byte) ([]byte, error) {
 	return textfile.Decode(data[:n])
 }
 
+// narrowSetting matches a newline and a key in ASCII. In UTF-16 they would be decoded as a part of
+// the previous line.
+var narrowSetting = regexp.MustCompile(`\n[\w.]*[A-Za-z]{5}[\w.]* *[=:]`)
+
 // propertiesText returns the text of a properties file in ISO-8859-1, as ZooKeeper reads it. It
 // also reports whether the file starts with a byte order mark. ZooKeeper does not support UTF-16.
 // In such a file, propertiesText replaces characters that are not ASCII with \u escapes.
@@ -35,6 +40,10 @@ func propertiesText(data []byte) (_ []byte, marked bool, err error) {
 	marked = bytes.HasPrefix(data, []byte(string(byteOrderMark)))
 	if marked || bytes.HasPrefix(data, text) {
 		return text, marked, nil
+	}
+	if narrowSetting.Match(data) {
+		return nil, false, errors.New("the file is UTF-16, but a line is in another encoding: " +
+			"correct that line")
 	}
 	text = []byte(EscapeNonASCII(string(text)))
 	// A line in another encoding is decoded to such a key. It may contain a password.
