@@ -62,7 +62,7 @@ func isSecret(name string) bool {
 	}
 	return strings.Contains(n, "password") || strings.Contains(n, "passwd") ||
 		strings.Contains(n, "superdigest") || strings.Contains(n, "secret") ||
-		strings.HasSuffix(n, viewersKey)
+		strings.HasSuffix(n, ".token") || strings.HasSuffix(n, viewersKey)
 }
 
 // supported contains all keys that have an effect, in the order in which the effective
