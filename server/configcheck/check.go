@@ -1,6 +1,7 @@
 package configcheck
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -33,7 +34,12 @@ func CheckForOtherMachine(o conf.Options) *Result {
 	c, errs := conf.Inspect(o)
 	warnOfAdminPassword(c)
 	warnOfWords(c)
-	errs = append(errs, c.StartErrors()...)
+	for _, err := range c.StartErrors() {
+		// Other files, such as java.env, can depend on the machine.
+		if e, ok := errors.AsType[*conf.Error](err); ok && cmp.Or(e.Source.File, c.File) == c.File {
+			errs = append(errs, err)
+		}
+	}
 	return &Result{Config: c, Errors: slices.DeleteFunc(errs, IsMissingMyID)}
 }
 

@@ -2,10 +2,13 @@ package configcheck
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
 )
@@ -26,4 +29,20 @@ func TestWarnsOfWordsThatBypassACLs(t *testing.T) {
 func TestMisspeltRestrictionIsAnErrorForOtherMachine(t *testing.T) {
 	o := conf.Options{Args: []string{"0", t.TempDir()}, Define: []string{"zookeeper.sslQuorom=true"}}
 	assert.ErrorContains(t, CheckForOtherMachine(o).Err(), "did you mean sslQuorum")
+}
+
+func TestJavaEnvIsNoErrorForOtherMachine(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"zoo.cfg":  "dataDir=/srv/zk\nclientPort=2181\n",
+		"java.env": `[ -f /x ] && SERVER_JVMFLAGS="-Dzookeeper.ssl.keyStore.password=x $(cat /x)"`,
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	r := CheckForOtherMachine(conf.Options{
+		File: filepath.Join(dir, "zoo.cfg"),
+		Env:  func(string) string { return "" },
+	})
+	require.NotEmpty(t, r.Config.StartErrors())
+	assert.NoError(t, r.Err())
 }
