@@ -39,8 +39,8 @@ func (j *Job) checkID(answers []serverPosition, b *Backup) (err error) {
 			return nil
 		}
 		if a.Ensemble != "" && a.Ensemble != b.Last.Ensemble && !isRestored {
-			err = fmt.Errorf("%s: %w: %s has another ensemble id, as after a wipe; restore the "+
-				"backup, or use a new directory", b.Path, ErrOtherEnsemble, a.url)
+			err = fmt.Errorf("%s: %w: %s has another ensemble id, as after a wipe or some "+
+				"restores; restore this backup, or use a new directory", b.Path, ErrOtherEnsemble, a.url)
 		}
 	}
 	return err
