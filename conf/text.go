@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -25,9 +26,14 @@ func decodePadded(data []byte) ([]byte, error) {
 	return textfile.Decode(data[:n])
 }
 
-// narrowSetting matches a newline and a key in ASCII. In UTF-16 they would be decoded as a part of
-// the previous line.
-var narrowSetting = regexp.MustCompile(`\n[\w.]*[A-Za-z]{5}[\w.]* *[=:]`)
+// hasASCIIKey reports whether the bytes of a file contain a known key. In UTF-16, that is text in
+// another encoding. Short keys could occur by chance.
+func hasASCIIKey(data []byte) bool {
+	keys := append(sortedKeys(index), "server.", "weight.", "group.")
+	return slices.ContainsFunc(keys, func(key string) bool {
+		return len(key) >= len("group.") && bytes.Contains(data, []byte(key))
+	})
+}
 
 // propertiesText returns the text of a properties file in ISO-8859-1, as ZooKeeper reads it. It
 // also reports whether the file starts with a byte order mark. ZooKeeper does not support UTF-16.
@@ -41,12 +47,12 @@ func propertiesText(data []byte) (_ []byte, marked bool, err error) {
 	if marked || bytes.HasPrefix(data, text) {
 		return text, marked, nil
 	}
-	if narrowSetting.Match(data) {
-		return nil, false, errors.New("the file is UTF-16, but a line is in another encoding: " +
-			"correct that line")
+	if hasASCIIKey(data) {
+		return nil, false, errors.New("the file is UTF-16, but a setting is in another " +
+			"encoding: correct it")
 	}
 	text = []byte(EscapeNonASCII(string(text)))
-	// A line in another encoding is decoded to such a key. It may contain a password.
+	// Any other whole line in another encoding is decoded to such a key. It may contain a password.
 	props, _ := parseProperties(text)
 	for _, p := range props {
 		if key, _ := visibleText(p.key); hasHighByte(key) {

@@ -197,14 +197,16 @@ func TestLineAppendedToUTF16(t *testing.T) {
 		little + line + "\r\n" + utf16le("tickTime=5\r\n")[2:],
 		little + "# " + line + "\r\n" + utf16le("tickTime=5\r\n"),
 		big + line + "\r\n",
-		little + utf16le("# end")[2:] + "\r\n" + line,
+		little + "unknown=12",
+		little + utf16le("# end")[2:] + "\r\nssl.crl=true",
+		little + utf16le("# end")[2:] + "server.4=a:1:2",
 		little + utf16le("dataDir=/srv")[2:] + "\r\n" + line + utf16le("\r\n")[2:],
 	} {
 		_, err := loadText(t, text, Options{})
 		require.ErrorContains(t, err, "is in another encoding")
 		assert.NotRegexp(t, `[^\n -~]|\\u`, err.Error(), "the line must not be printed")
 	}
-	for _, text := range []string{big, little + utf16le("# größer\r\ntickTime=5\r\n# 上のもの=以上")} {
+	for _, text := range []string{big, little + utf16le("# größer\r\ntickTime=5\r\n# 上海数据机房=以上")} {
 		assert.Equal(t, "/srv/zk", mustLoad(t, text, Options{}).DataDir)
 	}
 }
