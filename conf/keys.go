@@ -57,12 +57,13 @@ func (d *keyDef) inZooCfg() bool { return d.scope != plainProperty }
 // isSecret reports whether the value of a key or property is secret and must not be printed.
 func isSecret(name string) bool {
 	n := strings.ToLower(name)
-	if strings.HasSuffix(n, "passwordpath") || strings.HasSuffix(n, ".derivedpasswords") {
+	if strings.HasSuffix(n, "passwordpath") || strings.HasSuffix(n, ".derivedpasswords") ||
+		strings.HasSuffix(n, "etcd.authtoken") {
 		return false
 	}
 	return strings.Contains(n, "password") || strings.Contains(n, "passwd") ||
 		strings.Contains(n, "superdigest") || strings.Contains(n, "secret") ||
-		strings.HasSuffix(n, ".token") || strings.HasSuffix(n, viewersKey)
+		strings.HasSuffix(n, "token") || strings.HasSuffix(n, viewersKey)
 }
 
 // supported contains all keys that have an effect, in the order in which the effective

@@ -36,7 +36,8 @@ func CheckForOtherMachine(o conf.Options) *Result {
 	warnOfWords(c)
 	for _, err := range c.StartErrors() {
 		// Other files, such as java.env, can depend on the machine.
-		if e, ok := errors.AsType[*conf.Error](err); ok && cmp.Or(e.Source.File, c.File) == c.File {
+		e, ok := errors.AsType[*conf.Error](err)
+		if ok && e.Source != (conf.Source{}) && cmp.Or(e.Source.File, c.File) == c.File {
 			errs = append(errs, err)
 		}
 	}

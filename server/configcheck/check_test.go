@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/test/harness/need"
 )
 
 func TestWarnsOfWordsThatBypassACLs(t *testing.T) {
@@ -32,6 +33,7 @@ func TestMisspeltRestrictionIsAnErrorForOtherMachine(t *testing.T) {
 }
 
 func TestJavaEnvIsNoErrorForOtherMachine(t *testing.T) {
+	need.Unix(t, "symbolic links")
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"zoo.cfg":  "dataDir=/srv/zk\nclientPort=2181\n",
@@ -39,10 +41,11 @@ func TestJavaEnvIsNoErrorForOtherMachine(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
+	require.NoError(t, os.Symlink("zookeeper-env.sh", filepath.Join(dir, "zookeeper-env.sh")))
 	r := CheckForOtherMachine(conf.Options{
 		File: filepath.Join(dir, "zoo.cfg"),
 		Env:  func(string) string { return "" },
 	})
-	require.NotEmpty(t, r.Config.StartErrors())
+	require.Len(t, r.Config.StartErrors(), 2)
 	assert.NoError(t, r.Err())
 }
