@@ -17,13 +17,15 @@ import (
 // setText replaces the text of the dialog's data field.
 func (tb tab) setText(text string) {
 	tb.t.Helper()
-	tb.await(`(e => (e?.focus(), e?.select(), e))(document.querySelector("textarea"))`)
+	// A closed dialog stays in the document until the next frame.
+	tb.await(`(e => (e?.focus(), e?.select(), e === document.activeElement))(
+		document.querySelector("dialog[open] textarea"))`)
 	require.NoError(tb.t, tb.page.Type(text))
 }
 
 func (tb tab) awaitField(want string) {
 	tb.t.Helper()
-	tb.await("document.querySelector('textarea')?.value === `" + want + "`")
+	tb.await("document.querySelector('dialog[open] textarea')?.value === `" + want + "`")
 }
 
 // confirm presses the button of a form, and then that of its confirmation.
