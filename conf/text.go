@@ -29,7 +29,8 @@ func decodePadded(data []byte) ([]byte, error) {
 // hasASCIIKey reports whether the bytes of a file contain a known key. In UTF-16, that is text in
 // another encoding. Short keys could occur by chance.
 func hasASCIIKey(data []byte) bool {
-	keys := append(sortedKeys(index), "server.", "weight.", "group.")
+	keys := append(sortedKeys(index), "server.", "weight.", "group.", "authProvider.",
+		"superUser", fromPrefix, "requireClientAuthScheme", "zookeeper.")
 	return slices.ContainsFunc(keys, func(key string) bool {
 		return len(key) >= len("group.") && bytes.Contains(data, []byte(key))
 	})

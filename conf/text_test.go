@@ -200,6 +200,9 @@ func TestLineAppendedToUTF16(t *testing.T) {
 		little + "unknown=12",
 		little + utf16le("# end")[2:] + "\r\nssl.crl=true",
 		little + utf16le("# end")[2:] + "server.4=a:1:2",
+		little + utf16le("# end")[2:] + "superUser=ab",
+		little + utf16le("# end")[2:] + "authProvider.1=x.Y",
+		little + utf16le("# end")[2:] + "requireClientAuthScheme=sasl",
 		little + utf16le("dataDir=/srv")[2:] + "\r\n" + line + utf16le("\r\n")[2:],
 	} {
 		_, err := loadText(t, text, Options{})
