@@ -23,7 +23,8 @@ func staticLines(o *nodeOptions) {
 	o.replica.NewEnsembleID = fmt.Sprint("from", o.ID)
 }
 
-// changeLeaderInfo makes the leader tell a learner this id and no lineage, and hide some extensions.
+// changeLeaderInfo makes the leader send a learner this id and no lineage, and hide some
+// extensions.
 func (e *cluster) changeLeaderInfo(learner proto.ServerID, hidden proto.Extensions, id string) {
 	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
 		if p.Type == proto.PacketLeaderInfo && to == learner {
