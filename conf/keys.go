@@ -54,8 +54,14 @@ func (d *keyDef) property() string {
 // inZooCfg reports whether the key can be set in zoo.cfg.
 func (d *keyDef) inZooCfg() bool { return d.scope != plainProperty }
 
-// isSecret reports whether the value of a key or property is secret and must not be printed.
+// isSecret reports whether the value of a key or property is secret and must not be printed. An
+// unknown key may be a misspelling of such a key.
 func isSecret(name string) bool {
+	short := strings.TrimPrefix(name, "zookeeper.")
+	return namesSecret(name) || (index[short] == nil && namesSecret(closestKey(short)))
+}
+
+func namesSecret(name string) bool {
 	n := strings.ToLower(name)
 	if strings.HasSuffix(n, "passwordpath") || strings.HasSuffix(n, ".derivedpasswords") ||
 		strings.HasSuffix(n, "etcd.authtoken") {
