@@ -23,8 +23,9 @@ const (
 	alwaysKeeps    = "has no effect: an observer always keeps its log and snapshots"
 	allAddresses   = "has no effect: zebu tries all addresses of a server in parallel and uses " +
 		"the first that responds"
-	forJVM    = "has no effect: it concerns the Java virtual machine"
-	neverRead = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
+	fixedMultiRead = "has no effect: zebu limits a multi-read only by its response, to 64 MiB"
+	forJVM         = "has no effect: it concerns the Java virtual machine"
+	neverRead      = "ZooKeeper's guide names this key, but ZooKeeper does not read it; use "
 )
 
 // ignored contains the keys that have no effect, each with the reason.
@@ -40,6 +41,8 @@ var ignored = []keyDef{
 		scope: asProperty,
 		note:  "has no effect: zebu can always read the transactions that it has accepted",
 	},
+	{name: "multiRead.maxOps", scope: asProperty, note: fixedMultiRead},
+	{name: "multiRead.maxResponseBytes", scope: asProperty, note: fixedMultiRead},
 	{name: "request_throttle_stall_time", scope: asProperty, note: noStalls},
 	{name: "request_throttle_drop_stale", scope: asProperty, note: noStalls},
 	{name: "request_stale_connection_check", scope: asProperty, note: noStalls},
@@ -131,6 +134,7 @@ var ignored = []keyDef{
 			"names in the server lines",
 	},
 	{name: "kerberos.minReLoginTimeMs", scope: asProperty, note: noTicket},
+	{name: "kerberos.shutdownTimeoutMs", scope: asProperty, note: noTicket},
 	{name: "kinit", scope: asProperty, note: noTicket},
 	{name: "server.principal", scope: asProperty, silent: true, note: "is a client's property"},
 	{name: "server.realm", scope: asProperty, silent: true, note: "is a client's property"},
