@@ -61,5 +61,9 @@ func hasSecretPasswords(t *testing.T, m *peertest.Member) bool {
 	c, err := peertest.ConnectRawWithin(m.Addr(), &guess, time.Minute)
 	require.NoError(t, err)
 	defer c.Close()
+	resumed, err := peertest.ResumeRaw(m.Addr(), owner)
+	require.NoError(t, err)
+	defer resumed.Close()
+	require.Equal(t, id, resumed.ConnectResponse.SessionID, "the owner's password")
 	return c.ConnectResponse.SessionID == 0
 }

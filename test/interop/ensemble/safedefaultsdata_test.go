@@ -178,6 +178,10 @@ func syncAtReplacedLeader(t *testing.T, onZebu bool) string {
 			return "stale"
 		}
 		e.AwaitMode(old.ID, "follower")
+		later := peertest.Connect(t, time.Minute, old.Addr())
+		must.Get(later.Sync(path))(t)
+		_, _, err := later.Get(path)
+		require.NoError(t, err, "a read after sync, once the server follows")
 	}
 	return "never stale"
 }
