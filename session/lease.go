@@ -35,7 +35,7 @@ func CloseTime(timeout int32) proto.Millis {
 func (t *Tracker) GrantLeases() { t.leases = true }
 
 // Renew is Touch for a server that knows the session with the given timeout. That may be longer
-// than the one in the [Table], because a client can negotiate another one when it resumes.
+// than the tracked one, because each connection of a session negotiates its own.
 func (t *Tracker) Renew(id proto.SessionID, timeout int32, now proto.Millis) bool {
 	if i, ok := t.index[id]; ok {
 		t.slots[i].timeout = max(t.slots[i].timeout, timeout)

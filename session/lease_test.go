@@ -31,3 +31,14 @@ func TestLeaseOutlivesLastAnswer(t *testing.T) {
 			"timeout %d: the session does not expire", timeout)
 	}
 }
+
+// Another connection resumes the session with a shorter timeout, while the first one has a lease.
+func TestShorterTimeoutKeepsEarlierLease(t *testing.T) {
+	tr := NewTracker(1)
+	tr.GrantLeases()
+	tr.Track(1, 40_000, 0)
+	tr.Track(1, 4000, 1000)
+	assert.Empty(t, tr.Due(LeaseTime(40_000), nil), "expired during the lease")
+	tr.Touch(1, 40_000)
+	assert.Len(t, tr.Due(40_001+LeaseTime(4000), nil), 1, "expired after the shorter timeout")
+}

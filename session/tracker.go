@@ -70,7 +70,7 @@ func (t *Tracker) Track(id proto.SessionID, timeout int32, now proto.Millis) boo
 	if ok {
 		if s := &t.slots[i]; !s.closing {
 			s.timeout = timeout
-			t.setDeadline(i, t.deadline(timeout, now))
+			t.Touch(id, now)
 		}
 		return false
 	}
