@@ -51,6 +51,18 @@ func TestReplyWaitsForTheNextLease(t *testing.T) {
 	assert.Equal(f.t, -1, f.renewalDue(), "next request")
 }
 
+func TestReplyToLoginWaitsForTheNextLease(t *testing.T) {
+	for _, op := range []proto.OpCode{proto.OpAuth, proto.OpSASL} {
+		f := failoverFixture(t, nil)
+		c := f.connect("a")
+		f.advance(answerTime + 1)
+		f.submit(c, 1, op, encoded("token"))
+		f.want(f.commit())
+		f.want(f.grantLeases(f.requestLeases()), "a: reply 1 OK 0x0")
+		assert.Equal(t, encoded("token"), f.lastBody(), "body")
+	}
+}
+
 func TestLeaseRequestsArePacedUnlessOutputWaits(t *testing.T) {
 	f := failoverFixture(t, nil)
 	a, b, gone := f.connect("a"), f.connect("b"), f.connect("gone")

@@ -31,18 +31,15 @@ func startKeeperEnsemble(t *testing.T) (leader, a, b *hangingServer) {
 		"maxClientCnxns=0")
 }
 
-// connectKinds connects a client for each kind of request. Logins are left out, because a
-// connection answers them by itself.
+// connectKinds connects a client for each kind of request.
 func connectKinds(t *testing.T, s *Server, name string, timeout int32) (all []kindClient) {
 	t.Helper()
 	owner := keeperClient{newClient(t, s)}
 	var kinds []zktest.Kind
 	for i := range zktest.Kinds("") {
 		dir := fmt.Sprint("/", name, i)
-		if k := zktest.Kinds(dir)[i]; k.Class != zktest.LogsIn {
-			owner.create(dir, dir+"/old")
-			kinds = append(kinds, k)
-		}
+		owner.create(dir, dir+"/old")
+		kinds = append(kinds, zktest.Kinds(dir)[i])
 	}
 	for _, k := range kinds {
 		c := zktest.Dial(t, s)

@@ -43,7 +43,25 @@ func (c *conn) auth(req *replica.Request) error {
 		return errAuthFailed
 	}
 	c.addIDs(ids)
-	c.reply(req, proto.OK, nil)
+	return c.replyToLogin(req, nil)
+}
+
+// replyToLogin replies to an auth or SASL packet after which the connection stays open. Like any
+// message, that makes the client rely on its session. So if the reply must wait for a leader or a
+// session lease, it goes through the loop. The reader waits for it, so later ones cannot overtake.
+func (c *conn) replyToLogin(req *replica.Request, body []byte) error {
+	mayAnswer := c.set.state.RLock().MayAnswer(&c.rc, c.env.Now())
+	c.set.state.RUnlock()
+	if mayAnswer {
+		c.reply(req, proto.OK, body)
+		return nil
+	}
+	req.Body = body
+	c.addFirstRead(req)
+	if err := c.submitBatch(); err != nil {
+		return err
+	}
+	c.awaitAnswers()
 	return nil
 }
 

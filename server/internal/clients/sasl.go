@@ -119,8 +119,7 @@ func (c *conn) saslRequest(req *replica.Request) error {
 		return errBadRequest
 	}
 	if c.set.security.sasl == nil {
-		c.reply(req, proto.OK, proto.AppendBuf(nil, nil))
-		return nil
+		return c.replyToLogin(req, proto.AppendBuf(nil, nil))
 	}
 	if c.identity.sasl == nil {
 		c.identity.sasl = c.set.security.sasl.newExchange(in.Token)
@@ -151,8 +150,7 @@ func (c *conn) saslRequest(req *replica.Request) error {
 		}
 		c.addIDs(ids)
 	}
-	c.reply(req, proto.OK, proto.AppendBuf(nil, answer))
-	return nil
+	return c.replyToLogin(req, proto.AppendBuf(nil, answer))
 }
 
 // localName shortens a name of the form user[/host][@realm], according to the kerberos.remove…
