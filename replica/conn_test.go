@@ -135,6 +135,15 @@ func TestResumedSessionGetsItsNewTimeoutAndOwner(t *testing.T) {
 	}
 }
 
+func TestResumedSessionGetsNoLongerTimeout(t *testing.T) {
+	f := standaloneFixture(t, nil)
+	s := f.connect("old").Session
+	pw := session.Password(s)
+	f.handshake("a", proto.ConnectRequest{Timeout: 20000, SessionID: s, Passwd: pw[:]})
+	f.want(f.sent(), "old: close", "a"+accepted)
+	f.want(append(f.tickUntil(5000), f.commit()...), "a: close")
+}
+
 func TestClosingSessionCannotBeResumed(t *testing.T) {
 	f := newFixture(t)
 	c := f.connect("a")

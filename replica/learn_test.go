@@ -201,11 +201,11 @@ func TestKeptClientIsReportedToTheNextLeaderIfItNeedsThat(t *testing.T) {
 	c, _ := f.open("a"), f.open("silent")
 	f.pass(leader)
 	f.commitFrom(leader)
-	c.Timeout++ // as after a handshake with another timeout, which the next leader does not know
+	f.r.Touch(c, f.now) // it now waits for a lease
 	f.endRole(0)
 	require.NoError(f.t, f.r.locked().start(forwarding, proto.MakeZxid(1, 0)))
 	f.r.locked().endSuspension()
-	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4001})
+	want := proto.AppendTouches(nil, proto.Touch{Session: c.Session, Timeout: 4000})
 	assert.Equal(f.t, want, f.r.conns.TakeActiveSessions(), "active sessions")
 }
 

@@ -155,3 +155,40 @@ func TestUnknownSessionIsNotRefusedDuringATransfer(t *testing.T) {
 	n.call(replica.Call{Transfer: &replica.Transfer{To: 2}})
 	n.wantSent("during the transfer", n.resumeSession(12345))
 }
+
+// A client trusts its session for two thirds of the timeout after the response to its handshake.
+// Its server fails then, and the next leader knows only the timeout in the history.
+func TestResumedSessionOutlivesItsClientsTrust(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	old, first := e.nodes[3], &replica.Conn{}
+	old.do(func() { old.r.Connect(first, &proto.ConnectRequest{Timeout: 4000}, e.now) })
+	c := old.resumeSession(first.Session)
+	old.wantSent("resuming", c, "createSession")
+	old.frozen = true
+	e.pass(proto.Millis(c.Timeout) * 2 / 3)
+	assert.Equal(t, 1, e.leader().r.Sessions().Len(), "sessions")
+}
+
+// The follower may learn the session's timeout only during the handshake.
+func TestLaggingFollowerLimitsTheTimeout(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	leader, lagging, first := e.nodes[3], e.nodes[2], &replica.Conn{}
+	var held []proto.QuorumPacket
+	e.filter = func(_, to proto.ServerID, p *proto.QuorumPacket) bool {
+		if to == lagging.id {
+			held = append(held, *p)
+		}
+		return to != lagging.id
+	}
+	leader.do(func() { leader.r.Connect(first, &proto.ConnectRequest{Timeout: 4000}, e.now) })
+	c := lagging.resumeSession(first.Session)
+	require.Zero(t, lagging.r.Sessions().Len(), "sessions at the follower")
+	e.filter = nil
+	lagging.do(func() {
+		for _, p := range held {
+			lagging.Recv(leader.id, p)
+		}
+	})
+	lagging.wantSent("after catching up", c, "createSession")
+	assert.EqualValues(t, 4000, c.Timeout, "timeout")
+}

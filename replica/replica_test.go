@@ -306,13 +306,13 @@ func TestResume(t *testing.T) {
 	again := func(name string, id proto.SessionID, passwd []byte, seen proto.Zxid) []string {
 		f.r.LendBuffer(nil)
 		c := &Conn{Handle: name}
-		f.r.Connect(c, &proto.ConnectRequest{SessionID: id, Passwd: passwd, Timeout: 6000, LastZxidSeen: seen}, f.now)
+		f.r.Connect(c, &proto.ConnectRequest{SessionID: id, Passwd: passwd, Timeout: 3000, LastZxidSeen: seen}, f.now)
 		return f.sent()
 	}
 	f.want(again("wrong", a.Session, make([]byte, 16), 0), "wrong: connect timeout=0 session=false", "wrong: close")
 	f.want(again("unknown", 77, pw[:], 0), "unknown: connect timeout=0 session=false", "unknown: close")
 	f.want(again("ahead", a.Session, pw[:], 99), "ahead: close")
-	f.want(again("b", a.Session, pw[:], 1), "a: close", "b: connect timeout=6000 session=true")
+	f.want(again("b", a.Session, pw[:], 1), "a: close", "b: connect timeout=3000 session=true")
 }
 
 func TestSetWatchesSendsWhatWasMissed(t *testing.T) {

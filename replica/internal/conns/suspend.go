@@ -177,17 +177,15 @@ func (x Exclusive) EndSuspension() (deferred []Handshake) {
 	return deferred
 }
 
-// MustRenew reports whether the session of c must be renewed with a new leader at once, because:
-//
-//   - the session is not in the replicated session table, as with a local session;
-//   - c has a longer timeout than that table records, and the new leader uses the recorded one; or
-//   - c is waiting for a session lease.
+// MustRenew reports whether the session of c must be renewed with a new leader at once. That is so
+// if c is waiting for a session lease, or if the session is not in the replicated session table, as
+// with a local session.
 //
 // Any other session is renewed at its client's next request. That client may be dead, and renewing
 // at each election would keep its session alive.
 func (t *Table) MustRenew(c *Conn) bool {
-	created, isGlobal := t.state.Sessions.Timeout(c.Session)
-	return !isGlobal || c.Timeout > created || c.lease.wantedSince != 0
+	_, isGlobal := t.state.Sessions.Timeout(c.Session)
+	return !isGlobal || c.lease.wantedSince != 0
 }
 
 // Resend calls send for each request in Conn.awaitingLeader that can now go to the leader,
