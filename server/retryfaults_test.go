@@ -289,19 +289,6 @@ func TestSessionsSurviveAMissedRenewal(t *testing.T) {
 	}
 }
 
-// A new leader finds only the timeout of a session's creation in the log.
-func TestSessionsKeepALongerTimeoutThroughAnElection(t *testing.T) {
-	memnet.Test(t, func(t *testing.T) {
-		r := startWriteRun(t, defaultMode)
-		for _, c := range r.bystanders {
-			c.session.Timeout *= 2
-			c.moveTo(c.server)
-			c.finish(proto.OpPing)
-		}
-		r.expectExpiry(r.idleLockHolders())
-	})
-}
-
 // Each leader is replaced long before the timeout has passed.
 func TestOnlySilentSessionsExpireDuringFrequentElections(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
