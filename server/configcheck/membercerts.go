@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -54,6 +55,27 @@ func (r *certReport) checkMembers(c *conf.Config) {
 			})
 		}
 	}
+}
+
+// OwnNameError returns an error if members with the same settings and server lines would refuse
+// this server because of the names in its certificate.
+func OwnNameError(c *conf.Config) error {
+	if !c.QuorumTLS() || c.PortUnification || len(c.Quorum.Config.Members) < 2 {
+		return nil
+	}
+	links := c.QuorumCerts()
+	if ssl := &c.QuorumSSL; !ssl.ClientHostnameVerification || ssl.ClientAuth == certs.None {
+		links = links[:1]
+		links[0].Role = certs.Server // nobody checks its client certificate
+	}
+	for _, o := range links {
+		for _, p := range certs.Check(o, time.Now()) {
+			if strings.HasSuffix(p.Text, certs.NameRemedy) {
+				return fmt.Errorf("%s: %s", p.Key, p.Text)
+			}
+		}
+	}
+	return nil
 }
 
 // checkWildcards reports the lines that have no host with which a certificate could be compared.

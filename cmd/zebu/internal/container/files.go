@@ -70,7 +70,10 @@ func (c *container) prepareZooKeeper(changeUser bool) error {
 	if err := create(file, z.text()); err != nil || running != nil {
 		return err
 	}
-	return create(z.volumes.data+"/myid", z.id+"\n")
+	if err := create(z.volumes.data+"/myid", z.id+"\n"); err != nil || !c.isRunScript {
+		return err
+	}
+	return c.checkPodCertificate()
 }
 
 // config reads the server's zoo.cfg. The command reports its errors.

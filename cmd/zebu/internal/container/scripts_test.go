@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"zebu/internal/client/fourletter"
+	"zebu/test/harness/certstest"
 	"zebu/test/harness/freeport"
 	"zebu/test/harness/wait"
 )
@@ -38,6 +40,41 @@ func TestChartLocksNoClientOutUnannounced(t *testing.T) {
 		assert.NoError(t, err, value)
 		assert.Empty(t, out, value)
 	}
+}
+
+// The chart's probes pass without a quorum, so only an exit stalls its rollout.
+func TestChartPodNeedsItsHostInItsCertificate(t *testing.T) {
+	ca := certstest.Authority(t, "root")
+	store := func(host string) string {
+		return filepath.ToSlash(certstest.Dir(t, certstest.Member(t, ca, host), ca))
+	}
+	good, bad := store("*.zk"), store("other")
+	const keys, auth = "|ZOO_TLS_QUORUM_KEYSTORE_FILE=", "|ZOO_TLS_QUORUM_CLIENT_AUTH="
+	badClient := keys + good + "|ZOO_CFG_ssl_quorum_client_keyStore_location=" + bad
+	check := func(more string, isChart bool) error {
+		c, _ := newContainer(t, t.TempDir(), "ZOO_SERVER_ID=2|ZOO_SERVERS=a.zk:1:2,b.zk:1:2|"+
+			"ZOO_TLS_QUORUM_ENABLE=true|ZOO_TLS_QUORUM_TRUSTSTORE_FILE="+good+keys+bad+more)
+		c.isRunScript = isChart
+		return c.prepareZooKeeper(false)
+	}
+	for _, more := range []string{"", auth + "none", badClient} {
+		assert.Regexp(t, "is for other; expected b.zk.*ZOO_CFG_ssl_quorum_hostnameVerification",
+			check(more, true), more)
+	}
+	for _, more := range []string{
+		keys + good,
+		"|ZOO_CFG_ssl_quorum_hostnameVerification=false",
+		"|JVMFLAGS=-Dzookeeper.ssl.quorum.hostnameVerification=false",
+		"|ZOO_CFG_portUnification=true",
+		"|ZOO_CFG_sslQuorum=false",
+		"|ZOO_SERVERS=a.zk:1:2,0.0.0.0:1:2",
+		"|ZOO_SERVERS=server.2=b.zk:1:2;3|ZOO_STANDALONE_ENABLED=false",
+		badClient + auth + "none",
+		badClient + "|ZOO_CFG_ssl_quorum_clientHostnameVerification=false",
+	} {
+		assert.NoError(t, check(more, true), more)
+	}
+	assert.NoError(t, check("", false), "the others may have another line for it")
 }
 
 func TestScriptsRejectBadVariables(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"zebu/server/configcheck"
 	"zebu/storage/filenames"
 )
 
@@ -46,4 +47,14 @@ func (z *zooKeeper) checkChart() {
 	} else {
 		z.warnf(choice)
 	}
+}
+
+// checkPodCertificate stalls the rollout at the first pod that the others would refuse. That pod
+// would pass the chart's probes. Only here are all servers known to have the same server lines.
+func (c *container) checkPodCertificate() error {
+	if err := configcheck.OwnNameError(c.config()); err != nil {
+		c.failf("%v. In the chart, set ZOO_CFG_ssl_quorum_hostnameVerification=false in "+
+			"extraEnvVars until all pods run with new certificates", err)
+	}
+	return c.err()
 }
