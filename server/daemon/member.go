@@ -59,7 +59,7 @@ func (m *EtcdMember) setting(key string) string {
 	return m.flags.Server.Flags[key]
 }
 
-// keysObserver returns nil unless etcd could still start on its old data. m may be nil.
+// keysObserver returns nil unless etcd could still start here. m may be nil.
 func (m *EtcdMember) keysObserver() server.KeysObserver {
 	if m == nil || m.data.Retirement == nil {
 		return nil

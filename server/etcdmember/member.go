@@ -81,7 +81,7 @@ type Member struct {
 	// Keys are the keys that a cutover has loaded for the server, or nil. Users has their users.
 	Keys  *replicastore.OpenKeys
 	Users *etcdauth.Keeper
-	// Retirement is nil unless etcd could still start on its old data.
+	// Retirement is nil unless etcd could still start here.
 	Retirement *Retirement
 
 	flags *etcdflags.Flags

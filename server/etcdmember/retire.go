@@ -73,8 +73,9 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 		if m.state.Imported != nil { // it includes the writes that are only in etcd's WAL
 			m.Retirement.etcd = *m.state.Imported
 		}
-	case hasMigrated && !etcddir.IsTombstone(m.memberPath()): // it is missing or empty
-		if r := (&Retirement{m: m}); !r.retireIf(true) {
+	case !etcddir.IsTombstone(m.memberPath()): // it is missing or empty
+		// A new member waits for its data, because it does not vote while empty beside the file.
+		if r := (&Retirement{m: m}); !r.retireIf(hasMigrated) {
 			m.Retirement = r
 		}
 	}

@@ -115,7 +115,7 @@ func TestKeysThatRetireEtcdsDirectory(t *testing.T) {
 func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	s := newSite(t)
 	must.Get(s.open())(t)
-	require.NoFileExists(t, s.dir+"/member", "etcd has never run here")
+	require.NoFileExists(t, s.dir+"/member", "without data")
 	s.remove("zebu")
 	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
 	s.remove("member")
@@ -135,6 +135,20 @@ func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	s.remove("member")
 	must.Get(s.open(s.all()))(t)
 	require.True(t, s.isRetired(), "after a wipe")
+}
+
+// etcd would start empty in the directory of a member that was added, restored or founded.
+func TestMemberWithoutEtcdsDirectoryKeepsEtcdOut(t *testing.T) {
+	s := newSite(t)
+	r := must.Get(s.open())(t).Retirement
+	require.NotNil(t, r)
+	s.withKeys(func(keys *mvcc.Store) {
+		require.False(t, r.Observe(keys) || s.isRetired(), "without data")
+		must.Get(keys.Apply(keys.Applied()+1, must.Get(mvcc.NewRecord(aPut).Encode())(t)))(t)
+		assert.True(t, r.Observe(keys))
+	})
+	assert.Empty(t, s.stepBack())
+	assert.Nil(t, must.Get(s.open())(t).Retirement)
 }
 
 func TestMemberWithTombstoneOnlyJoins(t *testing.T) {

@@ -67,6 +67,20 @@ func TestEtcdExitsAfterAWriteToZebu(t *testing.T) {
 	}
 }
 
+func TestEtcdExitsWhereOnlyZebuHasRun(t *testing.T) {
+	t.Parallel()
+	c := newCutover(t, 1)
+	m := c.old[0]
+	m.End(os.Kill)
+	require.NoError(t, os.RemoveAll(m.DataDir))
+	startMembers(t, c.zebu, nil, m)
+	putKey(t, connectTo(t, m.ClientURL, nil), "a")
+	m.End(os.Kill)
+	requireStartError(t, m, c.etcd, "not a directory")
+	startMembers(t, c.zebu, nil, m)
+	requireKeys(t, connectTo(t, m.ClientURL, nil), 1)
+}
+
 // Refused writes, logins and the end of the fence leave the way back open.
 func TestCutoverWithoutWritesRollsBack(t *testing.T) {
 	t.Parallel()
