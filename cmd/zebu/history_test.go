@@ -14,6 +14,7 @@ import (
 	"zebu/cmd/zebu/internal/timeline"
 	"zebu/internal/client"
 	"zebu/internal/sys/exit"
+	"zebu/proto"
 	"zebu/storage/timetravel/timetraveltest"
 	"zebu/test/harness/freeport"
 	"zebu/test/harness/must"
@@ -68,6 +69,19 @@ func TestHistoryAndRestoreOfPath(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %d and %q:\n%s", c.args, code, c.code, c.want, out)
 		}
 	}
+}
+
+func TestRestoreReusesNoLaterSequenceNumber(t *testing.T) {
+	d, addr := timetraveltest.New(t), standalone(t)
+	d.Create(1, "/q", false)
+	d.Txn(1, 1, proto.OpCreate, &proto.CreateTxn{Path: "/q/0000000006", ParentCVersion: 7})
+	d.Skip(1)
+	d.Create(1, "/other", false)
+	out, code := run(t, "restore", d.Path, "--zxid=0x1", "--path=/q", "--to", addr)
+	require.Zero(t, code, out)
+	assert.Regexp(t, "warning: sequence numbers .* missing between 0x2 and 0x4", out)
+	out, _ = run(t, "cli", "-server", addr, "create", "-s", "/q/n")
+	assert.Contains(t, out, "/q/n0000000007")
 }
 
 func TestHistoryNamesTheDefaultDirectory(t *testing.T) {

@@ -86,7 +86,8 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	if f.source.Store != nil {
 		defer f.source.Close()
 		err := p.output.run(cmd, func(ctx context.Context, out *backups.Output) (err error) {
-			p.restore.Dir, err = f.source.Download(ctx, &p.restore.Target, out)
+			isZnode := !job.Options.Destination.Etcd
+			p.restore.Dir, err = f.source.Download(ctx, &p.restore.Target, isZnode, out)
 			return err
 		})
 		if err != nil {

@@ -53,11 +53,14 @@ func (c *console) restoreZnodes(j *job, in *restoreQuery) (any, error) {
 	if !znode.ValidatePath(string(in.Root)) {
 		return nil, errPath
 	}
-	state, err := c.loadState(j, in, false) // a tree has no files to close
+	state, source, err := c.loadState(j, in, false) // a tree has no files to close
 	if err != nil {
 		return nil, err
 	}
 	saved := treecopy.Saved{Tree: state.Tree, Deleted: state.Deleted}
+	if saved.Counters, err = state.LaterCounters(j.ctx, source); err != nil && j.ctx.Err() == nil {
+		c.Log.Warn("restoring a subtree in the console", zap.Error(err))
+	}
 	to := treecopy.Location{Servers: []string{unusedAddr}, Dial: c.dialAs(j.request)}
 	// The dry run checks the permissions, so that the user cannot restore only a part.
 	plan, err := c.restore(j, in, treecopy.Options{Destination: to, DryRun: true}, saved)
@@ -99,7 +102,7 @@ func (c *console) restoreKeys(j *job, in *restoreQuery) (_ any, err error) {
 		}
 		return c.restore(j, in, o, saved)
 	}
-	state, err := c.loadState(j, in, true)
+	state, _, err := c.loadState(j, in, true)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +111,9 @@ func (c *console) restoreKeys(j *job, in *restoreQuery) (_ any, err error) {
 }
 
 // loadState returns what a restore needs. If that is too large, the error has the command to use.
-func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.State, error) {
+func (c *console) loadState(
+	j *job, in *restoreQuery, etcd bool,
+) (*timetravel.State, timetravel.Source, error) {
 	before, through, isUndo := strings.Cut(in.Zxid, "..")
 	u := timetravel.Undo{Path: string(in.Root), Literal: !etcd, Etcd: etcd}
 	var err error
@@ -117,7 +122,7 @@ func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.St
 		u.Through, err = parseZxid(through)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	source, err := c.openHistory(j, timetravel.Live{Subtree: u.Path})
 	var state *timetravel.State
@@ -135,10 +140,10 @@ func (c *console) loadState(j *job, in *restoreQuery, etcd bool) (*timetravel.St
 		}
 	}
 	if errors.Is(err, timetravel.ErrTooLarge) {
-		return nil, fail(http.StatusRequestEntityTooLarge, "This restore needs too much server "+
+		err = fail(http.StatusRequestEntityTooLarge, "This restore needs too much server "+
 			"memory. Run it on the server's host: "+c.restoreCommand(u))
 	}
-	return state, err
+	return state, source, err
 }
 
 func (c *console) restoreCommand(u timetravel.Undo) string {

@@ -154,6 +154,16 @@ func TestUndoOfADrainedQueueNeedsPermissionForItsCounter(t *testing.T) {
 	}
 }
 
+func TestRestoreReusesNoLaterSequenceNumber(t *testing.T) {
+	f := start(t)
+	f.create("/q", "")
+	stat := must.Get(f.zk.Exists(t.Context(), "/q", false))(t)
+	f.create("/q/item", "")
+	f.delete("/q/item", "/q")
+	f.want(asOwner, "znode/restore", object{"root": []byte("/q"), "zxid": stat.Czxid.String()}, 200)
+	assert.EqualValues(t, 2, must.Get(f.zk.Exists(t.Context(), "/q", false))(t).Cversion)
+}
+
 func TestStarIsPartOfAZnodesName(t *testing.T) {
 	f := start(t)
 	paths := strings.Fields("/star* /star*/a /starling")

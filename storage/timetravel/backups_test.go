@@ -35,6 +35,7 @@ func backedUpTxn(z proto.Zxid) (*proto.TxnHeader, []byte, error) {
 	hdr := &proto.TxnHeader{Zxid: z, Time: proto.Millis(z * 1000), Type: proto.OpCreate}
 	if z > 2 {
 		txn := proto.CreateTxn{Path: fmt.Sprintf("/node-%d", z), ACL: client.OpenACL()}
+		txn.ParentCVersion = int32(z - 2)
 		return hdr, txn.Append(nil), nil
 	}
 	var request mvcc.Message = &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}

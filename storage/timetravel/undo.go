@@ -155,15 +155,8 @@ func (r *undoReader) deletedZnodes(rec *storage.Record) (names []string) {
 	if rec.Header.ClientID != *r.session {
 		return nil
 	}
-	multi := proto.MultiTxn{Txns: []proto.SubTxn{{Type: rec.Header.Type, Data: rec.Body}}}
-	if rec.Header.Type == proto.OpMulti {
-		multi.Decode(new(proto.NewDecoder(rec.Body)))
-	}
-	for _, op := range multi.Txns {
-		switch op.Type {
-		case proto.OpError:
-			return nil
-		case proto.OpDelete:
+	for _, op := range operations(rec) {
+		if op.Type == proto.OpDelete {
 			d := proto.NewDecoder(op.Data)
 			if name := d.Str(); r.names.Has(name) {
 				names = append(names, strings.Clone(name))
@@ -171,6 +164,20 @@ func (r *undoReader) deletedZnodes(rec *storage.Record) (names []string) {
 		}
 	}
 	return names
+}
+
+// operations returns the operations of a transaction, or none if it has failed.
+func operations(rec *storage.Record) []proto.SubTxn {
+	multi := proto.MultiTxn{Txns: []proto.SubTxn{{Type: rec.Header.Type, Data: rec.Body}}}
+	if rec.Header.Type == proto.OpMulti {
+		multi.Decode(new(proto.NewDecoder(rec.Body)))
+	}
+	for _, op := range multi.Txns {
+		if op.Type == proto.OpError {
+			return nil
+		}
+	}
+	return multi.Txns
 }
 
 func (r *undoReader) applyToZnodes(rec *storage.Record) error {

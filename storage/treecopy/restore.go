@@ -18,6 +18,8 @@ type Saved struct {
 	Keys timetravel.KeyReader // for a destination of etcd's
 	// Deleted, if set, is restored instead of the whole subtree.
 	Deleted *timetravel.Deleted
+	// Counters is the result of [timetravel.State.LaterCounters].
+	Counters map[string]int32
 	// Overwrite gives existing nodes the saved data and ACLs. Otherwise they stay as they are.
 	Overwrite bool
 }
@@ -186,7 +188,7 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 	if saved == nil {
 		return nil
 	}
-	n := &node{data: saved.Data, acl: saved.ACL, counter: counterOf(&saved.Stat)}
+	n := &node{data: saved.Data, acl: saved.ACL, counter: max(counterOf(&saved.Stat), s.Counters[abs])}
 	switch owner := saved.Owner; {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container

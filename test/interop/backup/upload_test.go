@@ -3,6 +3,7 @@
 package backup
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -112,6 +113,28 @@ func TestUploadOutlivesAllMachines(t *testing.T) {
 	peertest.RequireSameTree(t, "restored", want, n.dump())
 	s.restore(0, "1 created", private, before, "--path=/secret-name", "--to", n.client)
 	s.restore(0, "1 created", private, before, "--path=/key", "--as=/k", "--to=etcd://"+n.etcd)
+}
+
+func TestRestoreReadsLaterUploadsForCounters(t *testing.T) {
+	t.Parallel()
+	s, n, dir := newStore(t), startNode(t), t.TempDir()
+	var state string
+	for _, path := range []string{"/q", "/q/item"} {
+		p := s.follow(n.admin, dir)
+		z := n.create(path)
+		awaitSaved(t, dir, z)
+		p.stop()
+		state = cmp.Or(state, "--zxid="+z.String())
+		s.backup(0, "", n.admin, dir)
+	}
+	restore := func(as, pattern string) {
+		s.restore(0, pattern, state, "--path=/q", "--as", as, "--to", n.client)
+	}
+	restore("/a", "1 sequence counter advanced")
+	s.refuse(func(r *http.Request) bool {
+		return strings.Contains(r.URL.Path, "/log.") && !strings.Contains(r.URL.Path, "/000001-")
+	})
+	restore("/b", "warning: sequence numbers .*1 created")
 }
 
 func TestUploadAfterAnOutage(t *testing.T) {

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"zebu/proto"
 	"zebu/storage/backup"
 	"zebu/storage/backup/s3"
+	"zebu/storage/timetravel"
 )
 
 // Source is a directory or a store with backups.
@@ -50,12 +52,38 @@ func UseTimeOfBackup(t *backup.Target, d *backup.Dir, name string) {
 }
 
 // Download fetches the backup for a target from the store. It returns a temporary directory.
-func (s *Source) Download(ctx context.Context, t *backup.Target, out *Output) (string, error) {
-	if _, err := s.open(ctx, t, out); err != nil {
+// needsCounters adds the later logs, for [timetravel.State.LaterCounters].
+func (s *Source) Download(
+	ctx context.Context, t *backup.Target, needsCounters bool, out *Output,
+) (string, error) {
+	d, err := s.open(ctx, t, out)
+	if err != nil {
 		return "", err
 	}
-	_, err := s.fetch(ctx, *t, out)
+	var laterErr error
+	if needsCounters {
+		s.series.Through = new(max(*s.Through, firstAfterGap(d, *t)))
+		if _, laterErr = s.fetch(ctx, *t, out); laterErr == nil {
+			return s.tmp, nil
+		}
+		s.Close()
+		s.series.Through = s.Through
+	}
+	if _, err = s.fetch(ctx, *t, out); err == nil && laterErr != nil {
+		out.warnf("%s: %v", timetravel.MayReuseNumbers, laterErr)
+	}
 	return s.tmp, err
+}
+
+// firstAfterGap returns where the first backup after a gap begins, among those later than a target.
+// The download ends there with a warning.
+func firstAfterGap(d *backup.Dir, t backup.Target) proto.Zxid {
+	for _, b := range d.Backups {
+		if !b.BeginsBy(t) && !b.Continues {
+			return b.First.Zxid
+		}
+	}
+	return math.MaxInt64
 }
 
 func (s *Source) fetch(ctx context.Context, t backup.Target, out *Output) (url string, err error) {

@@ -1,0 +1,70 @@
+package timetravel_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"zebu/proto"
+	"zebu/storage/backup"
+	"zebu/storage/timetravel"
+	"zebu/storage/timetravel/timetraveltest"
+	"zebu/test/harness/must"
+)
+
+// laterCounters describes the counters after a state, and the warning.
+func laterCounters(t *testing.T, source timetravel.Source, z proto.Zxid) string {
+	s := must.Get(source.State(t.Context(), backup.Target{Zxid: &z}, false, noProgress))(t)
+	defer s.Close()
+	return fmt.Sprint(s.LaterCounters(t.Context(), source))
+}
+
+func TestLaterCountersInLogs(t *testing.T) {
+	d := timetraveltest.New(t)
+	for _, path := range []string{"/q", "/c", "/t", "/failed", "/new"} {
+		d.Create(1, path, false)
+	}
+	create := func(path string, counter int32) proto.SubTxn {
+		txn := proto.CreateTxn{Path: path, ACL: historyACL, ParentCVersion: counter}
+		return proto.SubTxn{Type: proto.OpCreate2, Data: txn.Append(nil)}
+	}
+	d.Multi(1, timetraveltest.Delete("/t")) // zxid 6
+	d.Multi(1, create("/t", 0), create("/new/a", 1))
+	d.Multi(1, create("/q/a", 7), timetraveltest.Delete("/q/a"), timetraveltest.Delete("/q"))
+	d.Multi(1, create("/q", 0), create("/q/a", 1))
+	d.Txn(1, 1, proto.OpCreateContainer, &proto.CreateContainerTxn{Path: "/c/a", ParentCVersion: 2})
+	d.Txn(1, 1, proto.OpCreateTTL, &proto.CreateTTLTxn{Path: "/t/a", ParentCVersion: 3, TTL: 9})
+	d.Multi(1, create("/failed/a", 1), proto.SubTxn{Type: proto.OpError, Data: proto.AppendInt32(nil, -101)})
+	source := open(t, d.Path, "")
+	assert.Equal(t, "map[/c:2 /q:7 /t:3] <nil>", laterCounters(t, source, 4))
+	assert.Equal(t, "map[/c:2 /t:3] <nil>", laterCounters(t, source, 9))
+
+	undone := must.Get(timetravel.Undo{Before: 5, Through: 6}.Load(t.Context(), source, noProgress))(t)
+	assert.EqualValues(t, 3, must.Get(undone.LaterCounters(t.Context(), source))(t)["/t"])
+}
+
+func TestLaterCountersAfterAGap(t *testing.T) {
+	d := timetraveltest.New(t)
+	d.Create(1, "/q", false)
+	for i := range int32(3) { // each has its own log, and then a snapshot
+		d.Snapshot()
+		d.Txn(1, 1, proto.OpCreate, &proto.CreateTxn{Path: fmt.Sprint("/q/item-", i), ParentCVersion: i + 1})
+	}
+	d.Snapshot()
+	d.Create(1, "/other", false)
+	file := func(name string) string { return filepath.Join(d.Path, "version-2", name) }
+	after := func(z proto.Zxid) string { return laterCounters(t, open(t, d.Path, ""), z) }
+	corrupt(t, file("log.4"), "item-2")
+	assert.Regexp(t, `^map\[/q:3\] ?sequence numbers .* between 0x3 and 0x5: `, after(1))
+	assert.Equal(t, "map[] <nil>", after(5), "the gap is before the state")
+	corrupt(t, file("snapshot.4"), "item-2")
+	assert.Regexp(t, `^map\[/q:2\] ?sequence numbers `, after(1))
+}
+
+func TestLaterCountersInBackups(t *testing.T) {
+	all := newSeries(t, "0-3", "3-3", "6-6")
+	assert.Regexp(t, `^map\[/:4\] ?sequence .* between 0x3 and 0x7$`, laterCounters(t, all.open(t, "0-3 3-3 6-6"), 3))
+	assert.Equal(t, "map[] <nil>", laterCounters(t, all.open(t, "0-3 6-6"), 6))
+}
