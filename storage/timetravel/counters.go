@@ -23,7 +23,8 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 	}
 	if b, ok := source.(backups); ok {
 		isEarlier := func(b *backup.Backup) bool { return b.Last.Zxid < s.Zxid }
-		source = backups{&backup.Dir{Backups: slices.DeleteFunc(slices.Clone(b.dir.Backups), isEarlier)}}
+		later := slices.DeleteFunc(slices.Clone(b.dir.Backups), isEarlier)
+		source = backups{&backup.Dir{Backups: later}}
 	}
 	r := counterReader{counters: counters{state: s, highest: map[string]int32{}}, stopped: ctx.Err}
 	err := source.Read(ctx, &r)

@@ -188,7 +188,8 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 	if saved == nil {
 		return nil
 	}
-	n := &node{data: saved.Data, acl: saved.ACL, counter: max(counterOf(&saved.Stat), s.Counters[abs])}
+	n := &node{data: saved.Data, acl: saved.ACL}
+	n.counter = max(counterOf(&saved.Stat), s.Counters[abs])
 	switch owner := saved.Owner; {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container

@@ -3,7 +3,6 @@
 package backup
 
 import (
-	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -118,23 +117,20 @@ func TestUploadOutlivesAllMachines(t *testing.T) {
 func TestRestoreReadsLaterUploadsForCounters(t *testing.T) {
 	t.Parallel()
 	s, n, dir := newStore(t), startNode(t), t.TempDir()
-	var state string
-	for _, path := range []string{"/q", "/q/item"} {
-		p := s.follow(n.admin, dir)
-		z := n.create(path)
-		awaitSaved(t, dir, z)
-		p.stop()
-		state = cmp.Or(state, "--zxid="+z.String())
-		s.backup(0, "", n.admin, dir)
-	}
-	restore := func(as, pattern string) {
-		s.restore(0, pattern, state, "--path=/q", "--as", as, "--to", n.client)
-	}
-	restore("/a", "1 sequence counter advanced")
-	s.refuse(func(r *http.Request) bool {
-		return strings.Contains(r.URL.Path, "/log.") && !strings.Contains(r.URL.Path, "/000001-")
+	metrics := loopback(peertest.FreePort(t))
+	p := s.follow(n.admin, dir, "--snapshot-every=1s", "--upload-every=1s", "--metrics", metrics)
+	z := n.create("/q")
+	wait.Until(t, "a later backup", func() bool {
+		n.connect().Close()
+		list := backups(t, dir)
+		return len(list) > 2 && list[len(list)-2].First.Zxid > z
 	})
-	restore("/b", "warning: sequence numbers .*1 created")
+	n.create("/q/item")
+	awaitUploaded(n, metrics)
+	p.stop()
+	s.backup(0, "", n.admin, dir)
+	s.restore(0, "warning: .*does not continue the log.*1 sequence counter advanced",
+		"--zxid="+z.String(), "--path=/q", "--as=/copy", "--to", n.client)
 }
 
 func TestUploadAfterAnOutage(t *testing.T) {

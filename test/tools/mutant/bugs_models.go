@@ -14,5 +14,5 @@ func init() {
 		instead(undo+"/undo.go", `«endsLease» || record.User`, `(endsLease && !r.Undo.Ephemerals)`))
 	addBug(undo, "TestUndoOfZnodesMatchesAModel", "UndoRestoresFailedMulti",
 		"an undo restores what a failed multi would have deleted",
-		instead(undo+"/undo.go", `switch «op.Type» { case proto.OpError:`, `max(op.Type, 0)`))
+		instead(undo+"/undo.go", `if «op.Type» == proto.OpError {`, `max(op.Type, 0)`))
 }

@@ -63,24 +63,26 @@ func (s *Source) Download(
 	var laterErr error
 	if needsCounters {
 		s.series.Through = new(max(*s.Through, firstAfterGap(d, *t)))
-		if _, laterErr = s.fetch(ctx, *t, out); laterErr == nil {
+		_, laterErr = s.fetch(ctx, *t, out)
+		if laterErr == nil {
 			return s.tmp, nil
 		}
 		s.Close()
 		s.series.Through = s.Through
 	}
-	if _, err = s.fetch(ctx, *t, out); err == nil && laterErr != nil {
+	_, err = s.fetch(ctx, *t, out)
+	if err == nil && laterErr != nil {
 		out.warnf("%s: %v", timetravel.MayReuseNumbers, laterErr)
 	}
 	return s.tmp, err
 }
 
-// firstAfterGap returns where the first backup after a gap begins, among those later than a target.
+// firstAfterGap returns the first zxid of the log that follows the first gap after a target.
 // The download ends there with a warning.
 func firstAfterGap(d *backup.Dir, t backup.Target) proto.Zxid {
 	for _, b := range d.Backups {
 		if !b.BeginsBy(t) && !b.Continues {
-			return b.First.Zxid
+			return b.First.Zxid + 1
 		}
 	}
 	return math.MaxInt64
