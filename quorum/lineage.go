@@ -29,12 +29,21 @@ func (l Lineage) Encode() string {
 
 // With returns l with the rule of c, unless it has that already or c is nil.
 func (l Lineage) With(c *Config) Lineage {
-	isSame := func(r Rule) bool { return r.String() == c.Rule().String() }
-	if c == nil || slices.ContainsFunc(l, isSame) {
+	if c == nil || slices.ContainsFunc(l, c.hasRule) {
 		return l
 	}
 	return append(slices.Clip(l), c.Rule())
 }
+
+// LeadsTo reports whether the dynamic configuration c continues l: it was committed after each
+// rule, or has the only one. Otherwise the files of c have been edited or replaced.
+func (l Lineage) LeadsTo(c *Config) bool {
+	isNoOlder := func(r Rule) bool { return r.Version >= c.Version }
+	return !slices.ContainsFunc(l, isNoOlder) || (len(l) == 1 && c.hasRule(l[0]))
+}
+
+// hasRule reports whether c has the voters, groups and weights of r.
+func (c *Config) hasRule(r Rule) bool { return r.String() == c.Rule().String() }
 
 // HasQuorums reports whether the servers are a quorum of each rule.
 func (l Lineage) HasQuorums(ids Set) bool {

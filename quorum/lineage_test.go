@@ -29,3 +29,10 @@ func TestLineageHasEachRuleOnce(t *testing.T) {
 	assert.False(t, l.HasQuorums(NewSet(2, 3)), "without the heavy voter")
 	assert.Nil(t, ParseLineage(`[{"voters":[1]},{"voters":"2"}]`), "a part of a lineage")
 }
+
+func TestLineageLeadsToItsOnlyRuleInAnyVersion(t *testing.T) {
+	c, err := ParseConfig("server.1=a:1:2\nserver.2=b:1:2")
+	require.NoError(t, err)
+	assert.True(t, ParseLineage(`[{"voters":[1,2],"version":5}]`).LeadsTo(c))
+	assert.False(t, ParseLineage(`[{"voters":[1,2],"version":5},{"voters":[1]}]`).LeadsTo(c))
+}

@@ -12,10 +12,11 @@ type Rule struct {
 	Voters  []proto.ServerID `json:"voters"`
 	Groups  []Group          `json:"groups,omitempty"`
 	Weights []Weight         `json:"weights,omitempty"`
+	Version proto.Zxid       `json:"version,omitempty"` // of the configuration
 }
 
 // Rule returns the part of c that defines its quorums.
-func (c *Config) Rule() Rule { return Rule{c.Voters().IDs(), c.Groups, c.Weights} }
+func (c *Config) Rule() Rule { return Rule{c.Voters().IDs(), c.Groups, c.Weights, c.Version} }
 
 // Verifier returns the quorums of r.
 func (r Rule) Verifier() Verifier {

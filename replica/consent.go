@@ -38,10 +38,10 @@ func (m *Member) MissingConsent() string {
 	return m.consent.missing
 }
 
-// with adds the rule of a leader's static server lines to a lineage. With reconfigEnabled, a commit
-// can change the quorums, so a stored rule could block an election.
+// with adds the rule of a leader's server lines to a lineage. A member with etcd's flags stores
+// none, because it has no lines that an operator could edit.
 func (c *consent) with(l quorum.Lineage, lines *quorum.Config) quorum.Lineage {
-	if c.o.Reconfig {
+	if c.r.opt.AllEtcd {
 		return l
 	}
 	return l.With(lines)
@@ -49,12 +49,22 @@ func (c *consent) with(l quorum.Lineage, lines *quorum.Config) quorum.Lineage {
 
 // succession returns whose consent this member needs to lead a new epoch.
 func (c *consent) succession(isEmpty bool) zab.Succession {
-	earlier := c.voter.Lineage()
-	if c.o.Reconfig && c.Config().Version != 0 { // it has missed the end of the static lines
-		earlier = nil
-	}
+	earlier := c.elector.earlierRules()
 	c.next = c.with(earlier, c.Config())
-	return zab.Succession{Earlier: earlier, IsEmpty: isEmpty, EntersLast: len(c.next) > len(earlier)}
+	// The only rule of a dynamic member does not bind it, so that one may be stored early.
+	entersLast := len(c.next) > len(earlier) && (!c.o.Reconfig || earlier != nil)
+	return zab.Succession{Earlier: earlier, IsEmpty: isEmpty, EntersLast: entersLast}
+}
+
+// earlierRules returns the stored rules whose consent this member needs. A committed
+// reconfiguration has had that consent, but replaces them only in a history that has reached it.
+func (e *elector) earlierRules() quorum.Lineage {
+	l, c := e.voter.Lineage(), e.Config()
+	hasReached := c.Version <= max(e.r.LastLogged(), proto.MakeZxid(e.current, 0))
+	if e.o.Reconfig && hasReached && l.LeadsTo(c) {
+		return nil
+	}
+	return l
 }
 
 // introduce tells a leader what to send to a learner, if p is the first packet of its link.
@@ -97,9 +107,14 @@ func (c *consent) adopt() {
 	c.missing = ""
 }
 
-// settle forgets the earlier rules. Call it when the epoch is established.
+// settle forgets the earlier rules. Call it when the epoch is established, and when a
+// reconfiguration is committed.
 func (c *consent) settle() {
-	c.next = c.with(nil, c.leaderLines())
+	lines := c.leaderLines()
+	if c.o.Reconfig {
+		lines = c.Config()
+	}
+	c.next = c.with(nil, lines)
 	c.voter.SetLineage(c.next)
 }
 
@@ -165,7 +180,7 @@ func (c *consent) checkNotification(from proto.ServerID, n *proto.Notification) 
 // isAddedVoter reports whether this member had no vote under the last established leader, but some
 // of its fellow voters had.
 func (e *elector) isAddedVoter() bool {
-	l, voters := e.voter.Lineage(), e.Config().Voters()
+	l, voters := e.earlierRules(), e.Config().Voters()
 	return len(l) > 0 && voters.Has(e.o.ID) && !slices.Contains(l[0].Voters, e.o.ID) &&
 		slices.ContainsFunc(l[0].Voters, voters.Has)
 }

@@ -64,27 +64,65 @@ func TestFirstStartWaitsForEveryVoter(t *testing.T) {
 	}
 }
 
-func TestDynamicMembersKeepNoLineage(t *testing.T) {
-	e := servingCluster(t, "vvv", restarted, func(o *nodeOptions) {
-		o.disk.VotingRecord.Lineage = `[{"voters":[1,2]}]`
-	})
-	for _, n := range e.nodes {
-		assert.Empty(t, n.VotingRecord().Lineage)
+func TestDynamicMembersStoreOnlyTheCommittedRuleAndReportNone(t *testing.T) {
+	for hasEtcdFlags, want := range map[bool]string{false: `[{"voters":[1,2,3],"version":8589934592}]`, true: ""} {
+		e := servingCluster(t, "vvv", withLineage("1,2"), func(o *nodeOptions) { o.replica.AllEtcd = hasEtcdFlags })
+		for _, n := range e.nodes {
+			assert.Equal(t, want, n.VotingRecord().Lineage)
+			assert.Empty(t, n.Recovery().Lineage)
+		}
 	}
 }
 
-func TestStaticRuleBindsOnlyUntilADynamicConfigurationIsCommitted(t *testing.T) {
-	for _, c := range []struct {
-		isDynamic bool
-		version   proto.Zxid
-		serves    bool
-	}{{true, 0, false}, {true, 1 << 32, true}, {false, 1 << 32, false}} {
-		e := stoppedCluster(t, "vvv", withLineage("1,4,5"), func(o *nodeOptions) { o.Reconfig = c.isDynamic })
-		e.config.Version = c.version
+func TestStoredRuleBindsUntilTheHistoryReachesALaterConfiguration(t *testing.T) {
+	const first, second = 1 << 32, 2 << 32
+	for name, c := range map[string]struct {
+		isDynamic     bool
+		stored, files proto.Zxid // the versions
+		serves        bool
+	}{
+		"the first dynamic start":  {true, 0, 0, false},
+		"a later configuration":    {true, 0, first, true},
+		"static lines":             {false, 0, first, false},
+		"a regenerated zoo.cfg":    {true, first, 0, false},
+		"an edited dynamic file":   {true, first, first, false},
+		"an older dynamic file":    {true, second, first, false},
+		"a missed reconfiguration": {true, first, second, false},
+	} {
+		e := stoppedCluster(t, "vvv", restarted, func(o *nodeOptions) {
+			o.Reconfig = c.isDynamic
+			o.disk.VotingRecord.Lineage = fmt.Sprintf(`[{"voters":[1,4,5],"version":%d}]`, int64(c.stored))
+		})
+		e.config.Version = c.files
 		n := e.add(1)
+		assert.Equal(t, c.serves, n.Report().Earlier == nil, name)
 		e.add(2)
 		e.pass(2 * tickTime)
-		assert.Equal(t, c.serves, n.Serving(), "%+v", c)
+		assert.Equal(t, c.serves, n.Serving(), name)
+	}
+}
+
+// With an oracle, the ensemble continues when that lets the intact server lead.
+func TestWipedServerVotesForItsOnlyPeerUnlessItHasAnOracle(t *testing.T) {
+	for _, hasOracle := range []bool{false, true} {
+		e := servingCluster(t, "vv", staticLines, func(o *nodeOptions) { o.Oracle = hasOracle })
+		intact := e.nodes[2]
+		intact.put()
+		e.nodes[1].frozen = true
+		intact.breakLink(1)
+		e.await(20*tickTime, intact.hasEnded)
+		wiped := e.add(1)
+		e.pass(5 * tickTime)
+		require.Equal(t, !hasOracle, wiped.Serving())
+		e.await(20*tickTime, func() bool {
+			for _, n := range []*node{intact, wiped} {
+				if n.AsksOracle() {
+					n.do(func() { n.SetOracleAnswer(n == intact) })
+				}
+			}
+			return wiped.Serving()
+		})
+		e.wantLeader(2, 1, 2)
 	}
 }
 

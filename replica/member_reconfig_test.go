@@ -60,10 +60,13 @@ func TestMemberRecordsVotersOfEachConfiguration(t *testing.T) {
 	assert.Equal(t, "no commit in epoch 1", n.VotingRecord().LastVoters,
 		"voters before the first commit")
 	n.connect()
-	assert.Equal(t, replica.VotingRecord{LastVoters: "1 2 3", Holders: "1 2 3 4"}, n.VotingRecord(),
-		"voters")
+	want := replica.VotingRecord{LastVoters: "1 2 3", Holders: "1 2 3 4"}
+	want.Lineage = `[{"voters":[1,2,3],"version":4294967296}]`
+	assert.Equal(t, want, n.VotingRecord(), "voters")
 	n.reconfigure("", "2")
-	assert.Equal(t, replica.VotingRecord{LastVoters: "1 3", Holders: "1 3 4"}, n.VotingRecord(), "voters after a removal")
+	want = replica.VotingRecord{LastVoters: "1 3", Holders: "1 3 4"}
+	want.Lineage = `[{"voters":[1,3],"version":4294967298}]`
+	assert.Equal(t, want, n.VotingRecord(), "voters after a removal")
 	assert.Nil(t, n.LastSeen(), "LastSeen")
 	e.wantNoEnd(1, 3, 4)
 }

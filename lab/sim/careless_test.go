@@ -64,6 +64,9 @@ func runCareless(t testing.TB, seed uint64) {
 		if r.chance(4) {
 			o.SlowFailover = r.Uint64()
 		}
+		if seed%4 == 3 { // each edit then replaces the dynamic configuration
+			o.Reconfigure = Second
+		}
 	})
 	w, wipes := s.World, int(seed%3)
 	e := w.newEditor(r)
@@ -78,7 +81,9 @@ func runCareless(t testing.TB, seed uint64) {
 		m.Observer = false
 		w.config.Members = append(w.config.Members, m)
 	}
-	e.startAll()
+	for _, h := range w.hosts {
+		e.start(h, w.config)
+	}
 	w.RunUntil(w.now + Second)
 	hasLeader := w.Await(w.recoveryTimeout(), func() bool { return w.newestLeader() != nil })
 	require.NoError(t, s.Err())

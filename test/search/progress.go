@@ -94,8 +94,8 @@ func (w *world) lacksService(s *state) bool {
 	}
 	for n := range node(members) {
 		server := w.server(s, n)
-		lineage := quorum.ParseLineage(server.disk.voting.Lineage)
-		if voting.has(n) && (!server.hasQuorum(voting) || !lineage.HasQuorums(running)) {
+		hasConsent := server.report.Earlier.HasQuorums(running)
+		if voting.has(n) && (!server.hasQuorum(voting) || !hasConsent) {
 			return false
 		}
 	}

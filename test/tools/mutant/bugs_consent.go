@@ -17,6 +17,12 @@ func init() {
 	addBug("replica", "TestLineagePrecedesTheLeadersHistory", "LineageAfterHistory",
 		"a learner writes its leader's history before its lineage",
 		skip("replica/links.go", `m.consent.adopt()`))
+	addBug("replica", "TestStoredRuleBindsUntilTheHistoryReachesALaterConfiguration",
+		"EditedDynamicFileTrusted", "a dynamic member leads with any server lines",
+		always(member, `l.LeadsTo(c)`))
+	addBug("replica", "TestWipedServerVotesForItsOnlyPeerUnlessItHasAnOracle", "WipedOracleVotes",
+		"a server that has continued alone is wiped, and elects the other one",
+		never("replica/internal/eligibility/decide.go", `b.anyReport(wasPeer)`))
 	addBug("replica", "TestMemberFollowsAnotherEnsembleOnlyWithoutData", "OtherEnsembleFollowed",
 		"a member gives up its data for another ensemble's",
 		never(member, `f.IsOtherEnsemble(ensemble) && f.HasContent`))
