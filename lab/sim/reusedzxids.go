@@ -128,6 +128,11 @@ func (w *World) letReturn(h *Host, others []*Host, r random) bool {
 	if leader.roleChanges != roleChanges {
 		w.recordFailure("server %d has ended the role of the restored leader", h.id)
 	}
+	// If the copies are older than the ensemble's id, the restored servers have made another one.
+	id, other := h.rep.EnsembleID(), leader.rep.EnsembleID()
+	if id != "" && other != "" && id != other && !h.m.Serving() {
+		return w.emptyAndJoin(h)
+	}
 	if isLater {
 		return w.checkStaysOutside(h, last, others, r) && w.emptyAndJoin(h)
 	}
