@@ -111,9 +111,4 @@ func (r *Replica) etcdTxnsInTail() (n int) {
 	return n
 }
 
-func isEtcdTxn(t zab.Txn) bool {
-	var hdr proto.TxnHeader
-	d := proto.NewDecoder(t.Data)
-	hdr.Decode(&d)
-	return hdr.Type == proto.OpEtcd
-}
+func isEtcdTxn(t zab.Txn) bool { return proto.HeaderOf(t.Data).Type == proto.OpEtcd }

@@ -35,14 +35,18 @@ func (e *ensemble) writeOther(w *zab.Write) {
 	case zab.InstallSnapshot:
 		img, tail := e.member.ReceivedSnapshot(), e.member.ReceivedSnapshotTail()
 		keys := e.links.TakeStaged()
-		tree := e.member.TreeComparison()
+		diverged := e.member.TreeComparison().Differs()
 		if e.member.Recovery().Joins != 0 {
 			e.save(func() error { e.history.SetGivenUp(); return nil })
 		}
-		e.log.enqueueFunc(func() error { return e.install(img, keys, tail, tree.Differs()) },
+		if e.member.DivergedFromLeader() {
+			diverged = true
+			e.save(func() error { e.history.SetOtherHistory(); return nil })
+		}
+		e.log.enqueueFunc(func() error { return e.install(img, keys, tail, diverged) },
 			func() error { return e.replaced(nil, keys) })
 	case zab.Truncate:
-		e.truncate(w.Zxid)
+		e.truncate(w.Zxid, w.Txn.Data)
 	}
 }
 
@@ -114,31 +118,34 @@ func (e *ensemble) replaced(reread *replica.Replica, staged *replicastore.OpenKe
 // truncate removes all transactions after z from the disk. If some of them are applied, it reads
 // the state again.
 //
-// If the disk has no state at z, the transactions that this role has already queued after the
-// truncation are not written either. They would not follow the last transaction on disk.
-func (e *ensemble) truncate(z proto.Zxid) {
+// If the disk has no state at z, or not the leader's header, the transactions that this role has
+// already queued after the truncation are not written either. They would not follow the last
+// transaction on disk.
+func (e *ensemble) truncate(z proto.Zxid, header []byte) {
 	var reread *replica.Replica
-	impossible := false
+	var refuse func() // tells the member that nothing was truncated
 	q, keys, keepsState := e.log, e.replica.EtcdApplied(), e.replica.SurvivesTruncation(z)
 	q.enqueueFunc(func() (err error) {
 		q.calling.Stop() // this may take long on a healthy disk
 		e.snapshots.mu.Lock()
 		defer e.snapshots.mu.Unlock()
-		if keepsState {
+		switch {
+		case e.history.Contradicts(header):
+			refuse, q.skipBatches = e.member.LogDiffers, true
+		case keepsState:
 			err = e.history.TruncateLog(z)
-		} else {
+		default:
 			reread, err = e.history.Truncate(z, keys)
 		}
-		impossible = errors.Is(err, storage.ErrCannotTruncate)
-		if impossible {
+		if errors.Is(err, storage.ErrCannotTruncate) {
 			e.env.Log.Warn("this server needs the leader's snapshot", zap.Error(err))
-			q.skipBatches = true
+			refuse, q.skipBatches = e.member.CannotTruncate, true
 			return nil
 		}
 		return err
 	}, func() error {
-		if impossible {
-			e.member.CannotTruncate()
+		if refuse != nil {
+			refuse()
 			e.save(func() error { q.skipBatches = false; return nil })
 			return nil
 		}

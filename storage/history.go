@@ -15,6 +15,8 @@ type Span struct {
 	Prev    proto.Zxid // the last transaction that is not after the zxid
 	Next    proto.Zxid // the first transaction after the zxid; 0 if there is none
 	Through proto.Zxid // the logs have no gap between Prev and Through
+	// PrevHeader is the header of Prev, or the zero value if the logs begin after Prev.
+	PrevHeader proto.TxnHeader
 }
 
 // SpanAround returns the transactions around z. It reads the log only up to limit, which must
@@ -79,7 +81,7 @@ func (s *Store) extendSpan(
 			return errTooLarge
 		case gap:
 		case at <= z:
-			span.Prev, span.Through = at, at
+			span.Prev, span.Through, span.PrevHeader = at, at, proto.HeaderOf(txn)
 		default:
 			// After a crash, a snapshot can be newer than the end of the log. The next log then
 			// begins after the snapshot.

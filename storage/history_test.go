@@ -76,8 +76,9 @@ func TestSpanCountsOnlyWhatIsMissing(t *testing.T) {
 	}
 	before := s.Progress()
 	span, err := s.SpanAround(z(n-3), z(n), 4*size)
-	want := (Span{z(n - 3), z(n - 2), z(n)})
+	want := Span{z(n - 3), z(n - 2), z(n), span.PrevHeader}
 	require.NoError(t, err)
+	assert.Equal(t, want.Prev, span.PrevHeader.Zxid)
 	assert.Equal(t, want, span)
 	read := s.Progress() - before
 	assert.NotZero(t, read)
@@ -154,7 +155,7 @@ func TestSpanFromTheSnapshotBeforeTheLogs(t *testing.T) {
 	require.NoError(t, s.Log().Append(batchOf(z(2, 1), z(2, 2), 10)))
 	for last, want := range map[proto.Zxid]Span{
 		z(1, 4): {},
-		z(1, 5): {z(1, 5), z(2, 1), z(2, 2)},
+		z(1, 5): {Prev: z(1, 5), Next: z(2, 1), Through: z(2, 2)},
 		z(1, 6): {},
 	} {
 		span, err := s.SpanAround(last, z(2, 2), 1<<20)

@@ -33,6 +33,9 @@ type Restored struct {
 	ForeignLogs bool
 	// Mark is the zxid up to which the history is known to have been durable, or 0.
 	Mark proto.Zxid
+	// SnapshotHeader is the header of the transaction SnapshotZxid, or the zero value if the logs
+	// that were read lack it.
+	SnapshotHeader proto.TxnHeader
 }
 
 const maxZxid proto.Zxid = math.MaxInt64
@@ -327,6 +330,9 @@ func (r *restoration) replay() error {
 func (r *restoration) replayRecord(log dataFile, rec *bufferedRecord, ahead *readAhead) error {
 	z, hasStart := rec.Header.Zxid, r.HasSnapshot || r.Txns > 0
 	if r.HasSnapshot && r.Txns == 0 && z <= r.LastZxid {
+		if z == r.LastZxid {
+			r.SnapshotHeader = rec.Header
+		}
 		return nil
 	}
 	if err := r.checkSkippedSnapshots(r.invalid, r.LastZxid, z); err != nil {

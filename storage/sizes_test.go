@@ -59,7 +59,8 @@ func TestLargeLogsAreReadFromAnyTransaction(t *testing.T) {
 				m.expect(from, to, func(f yield) error { return m.Logged(after, through, f) })
 				if from > 0 {
 					span := must.Get(m.SpanAround(after, through, 1<<30))(t)
-					require.Equal(t, Span{after, m.zxids[from+1], through}, span)
+					header := proto.HeaderOf(m.txns[from])
+					require.Equal(t, Span{after, m.zxids[from+1], through, header}, span)
 				}
 			}
 			m.log.Roll()
@@ -252,7 +253,7 @@ func (m *logModel) checkReaders() {
 		})
 	default:
 		size := int64(len(slices.Concat(m.txns[from+1 : to+1]...)))
-		want := Span{Prev: after, Next: m.zxids[from+1], Through: through}
+		want := Span{after, m.zxids[from+1], through, proto.HeaderOf(m.txns[from])}
 		require.Equal(t, want, must.Get(m.SpanAround(after, through, size))(t))
 		require.Zero(t, must.Get(m.SpanAround(after, through, size-1))(t))
 	}

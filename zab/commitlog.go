@@ -21,6 +21,7 @@ type CommitLog struct {
 	txns  []Txn // at most 2*size, of which the last size are in use
 	limit int   // in bytes; 0 means none
 	bytes int
+	base  proto.TxnHeader // see [CommitLog.SetBase]
 }
 
 // A [CommitLog] holds bytesPerTxn for each transaction of its size, up to maxCommitLogBytes.
@@ -42,7 +43,7 @@ const txnOverhead = 32
 // newCache returns a log that is limited in bytes instead of transactions. It starts as a copy of
 // another log, up to a zxid.
 func newCache(limit int, from *CommitLog, through proto.Zxid) *CommitLog {
-	c := &CommitLog{size: math.MaxInt32, limit: limit}
+	c := &CommitLog{size: math.MaxInt32, limit: limit, base: from.base}
 	for _, t := range from.all() {
 		if t.Zxid <= through {
 			c.add(t)
@@ -131,5 +132,5 @@ func (c *CommitLog) truncate(z proto.Zxid) {
 // reset removes all transactions.
 func (c *CommitLog) reset() {
 	clear(c.txns)
-	c.txns, c.bytes = c.txns[:0], 0
+	c.txns, c.bytes, c.base = c.txns[:0], 0, proto.TxnHeader{}
 }

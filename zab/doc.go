@@ -3,7 +3,7 @@
 // [ObserverMaster], which a follower can run in addition. The caller passes in received packets,
 // completed disk writes and the time. [Ready] returns what to write, to send and to apply. The
 // package reads no clock, starts no goroutine and uses no lock: all calls must come from one
-// goroutine. Here, a transaction is a zxid and some bytes; only the state machine reads them.
+// goroutine. Here, a transaction is a zxid and some bytes, of which only the header is read.
 //
 // An epoch starts when an election has named a leader. It has three phases (docs/protocol/zab.md):
 //
@@ -45,6 +45,7 @@
 //	transfer.go, handover.go   leadership transfer, to a given successor or to a chosen one
 //	holdback.go                the leader delays proposals while another server may take over
 //	owndisk.go                 a server ends its role because its disk hangs
+//	reusedzxids.go             a learner checks that the leader's history continues its own
 //	withoutkeys.go             members whose etcd keys are corrupt
 //
 // # Durability

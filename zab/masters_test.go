@@ -353,17 +353,20 @@ func TestForcedSnapshots(t *testing.T) {
 
 // While the log is searched, the committed log moves on from 1:1 to 1:2.
 func TestLogOnDiskMustReachTheCommittedLog(t *testing.T) {
+	answer := func(prev, next, through proto.Zxid) LogAnswer {
+		return LogAnswer{Prev: prev, Next: next, Through: through}
+	}
 	const first = oldLast - 2
 	for name, c := range map[string]struct {
 		answer LogAnswer
 		logged proto.Zxid
 		want   proto.PacketType
 	}{
-		"it is durable":       {LogAnswer{5, 6, first}, first + 1, proto.PacketDiff},
-		"it is not durable":   {LogAnswer{5, 6, first}, first, proto.PacketSnap},
-		"it has a gap":        {LogAnswer{5, 6, 7}, oldLast, proto.PacketSnap},
-		"it begins too late":  {LogAnswer{0, 6, first}, oldLast, proto.PacketSnap},
-		"it has nothing more": {LogAnswer{5, 0, first}, oldLast, proto.PacketSnap},
+		"it is durable":       {answer(5, 6, first), first + 1, proto.PacketDiff},
+		"it is not durable":   {answer(5, 6, first), first, proto.PacketSnap},
+		"it has a gap":        {answer(5, 6, 7), oldLast, proto.PacketSnap},
+		"it begins too late":  {answer(0, 6, first), oldLast, proto.PacketSnap},
+		"it has nothing more": {answer(5, 0, first), oldLast, proto.PacketSnap},
 	} {
 		p := playedMaster(t, LeaderOptions{LogSync: true})
 		p.hello(6, 0)

@@ -230,6 +230,7 @@ func (m *ObserverMaster) recvInfo(o *peer, p *proto.QuorumPacket) error {
 	o.phase = epochSent
 	shared := m.o.Extensions & proto.PacketExtensions(p)
 	o.reportsProgress = shared&proto.ExtProgress != 0
+	o.checksHistory = shared&proto.ExtChecksHistory != 0
 	data := shared.Append(proto.AppendInt32(nil, proto.QuorumProtocolVersion))
 	m.send(o, proto.PacketLeaderInfo, m.epochStart(), data)
 	return nil

@@ -38,7 +38,7 @@ func (l *Leader) passHistoryOn(p *peer) {
 	if !p.hasKeys || p.observer || !l.isCandidate(p) {
 		return
 	}
-	if p.hasHistoryAt(l.o.Last) {
+	if p.hasHistoryAt(l.o.Last) && !p.needsSnapshot {
 		sendHistory(l, p, syncPlan{proto.PacketDiff, p.last}, l.o.Last)
 		return
 	}

@@ -66,6 +66,7 @@ type job struct {
 	tail           []replica.EtcdTxn      // what they lack
 	state          *replica.Replica       // the state after a truncation, read back from the disk
 	diverged       bool                   // the snapshot replaces a tree that differs
+	otherHistory   bool                   // the leader has another transaction at one zxid
 	cannotTruncate bool                   // the log has no such zxid to truncate to
 }
 
@@ -82,6 +83,7 @@ func (h *Host) takeWrites() (report func()) {
 			j.img, j.tail = h.m.ReceivedSnapshot(), h.m.ReceivedSnapshotTail()
 			j.received, h.staged = h.staged, nil
 			j.diverged = h.m.TreeComparison().Differs()
+			j.otherHistory = h.m.DivergedFromLeader()
 			if len(j.tail) > 0 {
 				h.w.check.count("etcd transactions behind an image")
 			}
@@ -126,7 +128,11 @@ func (h *Host) wrote(j *job) {
 	if j.cannotTruncate {
 		h.w.check.count("impossible truncations")
 		h.w.tracef("%d cannot truncate to %s", h.id, lazyZxid(j.write.Zxid))
-		h.m.CannotTruncate()
+		if j.otherHistory {
+			h.m.LogDiffers()
+		} else {
+			h.m.CannotTruncate()
+		}
 		return
 	}
 	h.m.DiskWriteDone(j.state)
@@ -170,6 +176,9 @@ func (h *Host) runJob() error {
 		if j.diverged {
 			h.history.SetDiverged()
 		}
+		if j.otherHistory {
+			h.history.SetOtherHistory()
+		}
 		_, err := h.history.Install(j.img, j.received, j.tail)
 		return err
 	case zab.Truncate:
@@ -207,10 +216,14 @@ func (h *Host) truncate(j *job) (err error) {
 		h.w.recordFailure("server %d must truncate to %s, but its keys contain %s",
 			h.id, lazyZxid(j.write.Zxid), lazyZxid(keys))
 	}
-	if h.rep.SurvivesTruncation(j.write.Zxid) {
+	j.otherHistory = h.history.Contradicts(j.write.Txn.Data)
+	switch {
+	case j.otherHistory:
+		err = storage.ErrCannotTruncate
+	case h.rep.SurvivesTruncation(j.write.Zxid):
 		h.w.check.count("truncations of the tail")
 		err = h.history.TruncateLog(j.write.Zxid)
-	} else {
+	default:
 		j.state, err = h.history.Truncate(j.write.Zxid, keys)
 	}
 	if errors.Is(err, storage.ErrCannotTruncate) {

@@ -16,6 +16,7 @@ type divergence struct {
 	tree bool // the members have compared their trees
 	// keys says that the leader has asked to truncate a transaction that went from the log into the
 	// keys. Only committed ones do. The member gets a snapshot then, so nothing is compared.
+	// SetOtherHistory sets it too.
 	keys bool
 	// recovered says that a damaged member gives up its history for that of a recovery. Its keys
 	// may have writes that the recovered server lacks.
@@ -29,6 +30,23 @@ func (h *History) SetGivenUp() {
 
 // SetDiverged records that the member's tree differs from that of other members.
 func (h *History) SetDiverged() { h.diverged.tree = true }
+
+// SetOtherHistory records that the leader has another transaction at one of the member's zxids.
+func (h *History) SetOtherHistory() { h.diverged.keys = true }
+
+// Contradicts reports whether the logs have a transaction with the zxid of header, but another
+// header. It returns false for an empty header, and if that transaction cannot be read.
+func (h *History) Contradicts(header []byte) (differs bool) {
+	if len(header) == 0 {
+		return false
+	}
+	want := proto.HeaderOf(header)
+	_ = h.Store.Logged(want.Zxid-1, want.Zxid, func(_ proto.Zxid, txn []byte) error {
+		differs = proto.HeaderOf(txn) != want
+		return nil
+	})
+	return differs
+}
 
 // hasLogged reports whether z came through this server's logs, and not with a leader's snapshot.
 // If the logs cannot be listed, it assumes so, because that only keeps more files.

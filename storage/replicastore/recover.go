@@ -182,6 +182,7 @@ func (r *recoverer) readLog() (err error) {
 		return err
 	}
 	r.Info, err = r.h.Store.RestoreIf(rep.Loader(), replay, checkLineage)
+	r.Disk.Log.SetBase(r.Info.SnapshotHeader)
 	if err == nil {
 		err = rep.DigestError()
 	}
