@@ -40,3 +40,26 @@ func TestOnlyALearnerWithAnotherHeaderGetsASnapshot(t *testing.T) {
 		})
 	}
 }
+
+func TestMemberThatNeedsASnapshotCountsForTheNextEpoch(t *testing.T) {
+	e := servingCluster(t, "vvv")
+	n := e.nodes[3]
+	n.connect()
+	cutBetween(e.linkCut, 3, 1, 2)
+	cutBetween(e.meshCut, 3, 1, 2)
+	n.connect() // only this server has the transaction
+	e.pass(2 * tickTime)
+
+	e.filter = func(_, _ proto.ServerID, p *proto.QuorumPacket) bool {
+		n.diskHangs = n.diskHangs || p.Type == proto.PacketTrunc
+		return true
+	}
+	clear(e.linkCut)
+	clear(e.meshCut)
+	e.wantAfter("truncates", 0, 2*tickTime, func() bool { return len(n.unwritten) > 0 })
+	n.unwritten, n.diskHangs, e.nodes[2].frozen = nil, false, true
+	n.do(n.CannotTruncate)
+	e.pass(5 * tickTime)
+	e.wantLeader(1, 1, 3)
+	assert.Equal(t, 1, e.nodes[1].count(proto.PacketSnap, 3), "snapshots")
+}

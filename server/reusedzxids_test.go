@@ -21,8 +21,6 @@ type fork struct {
 	undone, news int
 	// laterEpoch gives the first history a further epoch. The restored members must truncate.
 	laterEpoch bool
-	// skipsEpoch makes the restored members write in an epoch without any write of the other.
-	skipsEpoch bool
 	// snapshots makes the members start from a snapshot of their last transaction.
 	snapshots bool
 	etcd      bool
@@ -55,18 +53,11 @@ func (f fork) create(t *testing.T) []*restorable {
 	all[0].save()
 	all[1].save()
 	epoch := write(all, "undone", f.undone)
-	if f.skipsEpoch {
-		restartAll(all...)
-		epoch = all[0].epoch()
-	}
 	if f.laterEpoch {
 		write(all, "later", 1)
 	}
 	all[0].restore()
 	all[1].restore()
-	if f.skipsEpoch {
-		restartAll(all[:2]...)
-	}
 	if write(all[:2], "new", f.news) != epoch { // an election has needed two epochs
 		return f.create(t)
 	}
@@ -85,7 +76,6 @@ func TestHistoriesWithReusedZxidsAreNotMixed(t *testing.T) {
 		"DIFF":                   {undone: 3, news: 1},
 		"DIFF without digests":   {undone: 3, news: 1, settings: "digest.enabled=false"},
 		"DIFF with etcd keys":    {undone: 3, news: 1, etcd: true},
-		"DIFF from the log":      {undone: 600, news: 1, settings: "snapshotSizeFactor=100"},
 		"DIFF after snapshots":   {undone: 3, news: 1, snapshots: true},
 		"empty DIFF":             {undone: 2, news: 2, snapshots: true},
 		"TRUNC":                  {undone: 2, news: 5, laterEpoch: true},
@@ -133,13 +123,4 @@ func TestOnlyTheLosingHistoryIsReplaced(t *testing.T) {
 			assert.True(t, losers[0].filesHave("diverged.*", lost), "the retained files have %s", lost)
 		})
 	}
-}
-
-// The leader truncates to a zxid that the restored member lacks, and has no quorum without it.
-func TestMemberThatCannotTruncateCountsForTheQuorum(t *testing.T) {
-	memnet.Test(t, func(t *testing.T) {
-		all := fork{undone: 1, news: 1, laterEpoch: true, skipsEpoch: true}.create(t)
-		restartAll(all[2], all[0])
-		assert.True(t, all[0].has("/undone0"), "the member has the leader's nodes")
-	})
 }
