@@ -181,13 +181,15 @@ func TestNoExtraSnapshotOnAFullDisk(t *testing.T) {
 func TestNoExtraSnapshotOfADisputedTree(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		all := newRestorables(t, "")
-		restoreTwo(all, 0, 2)
-		createOn(all[:2], "new", 6)
-		all[1].stop()
-		late := all[2]
-		restartAll(all[0], late)
+		restartAll(all...)
+		createOn(all, "base", 1)
+		stopAll(all...)
+		spoiled, late := all[0], all[2]
+		spoiled.start()
+		spoiled.spoil("/wrong")
+		restartAll(late)
 		late.awaitProblem(datadir.TreeDiffers)
-		createOn([]*restorable{all[0], late}, "served", 1)
+		createOn([]*restorable{spoiled, late}, "served", 1)
 		late.loop.doOrStop(func(loopState) error {
 			assert.True(t, late.snapshots.extra.wanted,
 				"the member has begun a snapshot of a tree that differs")
