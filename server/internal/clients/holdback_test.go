@@ -208,6 +208,19 @@ func TestNoKindIsExecutedAfterTheEndOfItsSession(t *testing.T) {
 	})
 }
 
+// The reader may still have requests when the replica gives up waiting for a leader or a lease.
+func TestNoLoginIsAnsweredAfterTheReplicaDropsItsConnection(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		c := r.connect()
+		rc := &c.conn().rc
+		r.state.Lock()
+		r.replica.Disconnect(rc)
+		r.state.Unlock()
+		c.send(zktest.Request(proto.XidAuth, proto.OpAuth, &proto.AuthPacket{Scheme: "ip"}))
+		c.want("replies", "end")
+	})
+}
+
 func TestEachKindWaitsForAStalledStandaloneServer(t *testing.T) {
 	eachKind(t, nil, func(a *attempt) {
 		a.r.stall(a.r.progress.Limit + 1)

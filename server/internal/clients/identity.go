@@ -51,7 +51,11 @@ func (c *conn) auth(req *replica.Request) error {
 // session lease, it goes through the loop. The reader waits for it, so later ones cannot overtake.
 func (c *conn) replyToLogin(req *replica.Request, body []byte) error {
 	mayAnswer := c.set.state.RLock().MayAnswer(&c.rc, c.env.Now())
+	isDisconnected := c.rc.IsDisconnected()
 	c.set.state.RUnlock()
+	if isDisconnected { // earlier replies may have been dropped, and the session may have ended
+		return errClose
+	}
 	if mayAnswer {
 		c.reply(req, proto.OK, body)
 		return nil
