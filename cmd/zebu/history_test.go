@@ -82,6 +82,11 @@ func TestRestoreReusesNoLaterSequenceNumber(t *testing.T) {
 	assert.Regexp(t, "warning: sequence numbers .* missing between 0x2 and 0x4", out)
 	out, _ = run(t, "cli", "-server", addr, "create", "-s", "/q/n")
 	assert.Contains(t, out, "/q/n0000000007")
+
+	out, code = run(t, "restore", d.Path, "--zxid=0x1", "--path=/q", "--as=/copy", "--to", addr)
+	require.Zero(t, code, out)
+	out, _ = run(t, "cli", "-server", addr, "create", "-s", "/copy/n")
+	assert.Contains(t, out, "/copy/n0000000000")
 }
 
 func TestHistoryNamesTheDefaultDirectory(t *testing.T) {

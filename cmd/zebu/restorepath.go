@@ -86,8 +86,7 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	if f.source.Store != nil {
 		defer f.source.Close()
 		err := p.output.run(cmd, func(ctx context.Context, out *backups.Output) (err error) {
-			isZnode := !job.Options.Destination.Etcd
-			p.restore.Dir, err = f.source.Download(ctx, &p.restore.Target, isZnode, out)
+			p.restore.Dir, err = f.source.Download(ctx, &p.restore.Target, job.NeedsLaterCounters(), out)
 			return err
 		})
 		if err != nil {

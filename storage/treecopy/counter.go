@@ -272,6 +272,9 @@ func (m *Mirror) advanceCounter(
 	if fits {
 		return m.takeSteps(ctx, p, needed)
 	}
+	if toSaved := int(m.saved.savedCounter(p.src) - current); toSaved <= m.stepLimit() {
+		steps = max(steps, toSaved)
+	}
 	if steps <= m.stepLimit() { // new children can at least follow the copied ones
 		if _, err := m.takeSteps(ctx, p, steps); err != nil {
 			return false, err

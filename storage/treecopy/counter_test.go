@@ -166,3 +166,23 @@ func TestParentsOfIncludedNodesKeepCounters(t *testing.T) {
 	assert.Empty(t, do("n-*", false, (*treecopy.Mirror).Copy))
 	assert.Equal(t, "/d/drained/0000000005", enqueue(t, c, "/d/drained/"))
 }
+
+func TestRestoreOfLaterCounters(t *testing.T) {
+	l := znode.NewLoader(znode.Options{})
+	require.NoError(t, l.AddACL(1, savedACL))
+	require.NoError(t, l.AddACL(2, []proto.ACL{{Perms: proto.PermRead, ID: client.OpenACL()[0].ID}}))
+	for _, path := range []string{"", "/p", "/p/near", "/p/far"} {
+		require.NoError(t, l.AddNode(path, nil, 1, &proto.StatPersisted{Cversion: 50}))
+	}
+	require.NoError(t, l.AddNode("/p/readonly", nil, 2, &proto.StatPersisted{}))
+	tree, err := l.Finish(1)
+	require.NoError(t, err)
+	later := map[string]int32{"/p/near": 60, "/p/far": 500, "/p/readonly": 5}
+	saved, o := treecopy.Saved{Tree: tree, Counters: later}, treecopy.Options{CounterSteps: 100}
+	c, addr := startServer(t)
+
+	reported := restore(t, o, saved, "/p", addr+"/p")
+	assert.Equal(t, 1, strings.Count(reported, "failed"), reported)
+	assert.Equal(t, "/p/near/0000000060", enqueue(t, c, "/p/near/"))
+	assert.Equal(t, "/p/far/0000000050", enqueue(t, c, "/p/far/"), "above the limit")
+}

@@ -91,6 +91,17 @@ func (s *Saved) ACL(abs string) []proto.ACL {
 	return nil
 }
 
+// savedCounter returns a znode's sequence counter without later changes, or 0. s may be nil.
+func (s *Saved) savedCounter(abs string) int32 {
+	if s == nil {
+		return 0
+	}
+	if n := s.znode(abs, false); n != nil {
+		return counterOf(&n.Stat)
+	}
+	return 0
+}
+
 func (m *Mirror) isUndo() bool { return m.saved != nil && m.saved.Deleted != nil }
 
 // findAncestor checks whether the ancestor of a deleted znode exists. Its data and its other
@@ -188,8 +199,11 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 	if saved == nil {
 		return nil
 	}
-	n := &node{data: saved.Data, acl: saved.ACL}
-	n.counter = max(counterOf(&saved.Stat), s.Counters[abs])
+	n := &node{data: saved.Data, acl: saved.ACL, counter: counterOf(&saved.Stat)}
+	mayCreate := func(a proto.ACL) bool { return a.Perms&proto.PermCreate != 0 }
+	if slices.ContainsFunc(saved.ACL, mayCreate) { // otherwise the counter cannot be advanced
+		n.counter = max(n.counter, s.Counters[abs])
+	}
 	switch owner := saved.Owner; {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container

@@ -130,7 +130,7 @@ func TestRestoreReadsLaterUploadsForCounters(t *testing.T) {
 	p.stop()
 	s.backup(0, "", n.admin, dir)
 	s.restore(0, "warning: .*does not continue the log.*1 sequence counter advanced",
-		"--zxid="+z.String(), "--path=/q", "--as=/copy", "--to", n.client)
+		"--zxid="+z.String(), "--path=/q", "--to", startNode(t).client)
 }
 
 func TestUploadAfterAnOutage(t *testing.T) {
