@@ -51,20 +51,29 @@ func (c *consent) with(l quorum.Lineage, lines *quorum.Config) quorum.Lineage {
 func (c *consent) succession(isEmpty bool) zab.Succession {
 	earlier := c.elector.earlierRules()
 	c.next = c.with(earlier, c.Config())
-	// The only rule of a dynamic member does not bind it, so that one may be stored early.
-	entersLast := len(c.next) > len(earlier) && (!c.o.Reconfig || earlier != nil)
+	// The only rule of a dynamic member binds it only after a reconfiguration. Until then, that rule
+	// may be stored early.
+	isBinding := !c.o.Reconfig || earlier != nil || c.isReconfigured()
+	entersLast := len(c.next) > len(earlier) && isBinding
 	return zab.Succession{Earlier: earlier, IsEmpty: isEmpty, EntersLast: entersLast}
 }
 
-// earlierRules returns the stored rules whose consent this member needs. A committed
-// reconfiguration has had that consent, but replaces them only in a history that has reached it.
+// isReconfigured reports whether a transaction has made the committed configuration.
+func (m *memberState) isReconfigured() bool { return m.Config().Version.Counter() > 0 }
+
+// earlierRules returns the rules whose consent this member needs. A committed reconfiguration has
+// had the consent of the stored ones, but replaces them only in a history that has reached it.
 func (e *elector) earlierRules() quorum.Lineage {
 	l, c := e.voter.Lineage(), e.Config()
 	hasReached := c.Version <= max(e.r.LastLogged(), proto.MakeZxid(e.current, 0))
-	if e.o.Reconfig && hasReached && l.LeadsTo(c) {
-		return nil
+	switch {
+	case !e.o.Reconfig || !hasReached || !l.LeadsTo(c):
+		return l
+	case l != nil && e.isReconfigured():
+		// This member may not have served with the added voters, which then look new if wiped.
+		return quorum.Lineage{c.Rule()}
 	}
-	return l
+	return nil
 }
 
 // introduce tells a leader what to send to a learner, if p is the first packet of its link.

@@ -138,6 +138,39 @@ func TestWipedReplacementsElectNoStaleMember(t *testing.T) {
 	assert.Contains(t, stale.m.MissingConsent(), "written by the voters 1,2,3")
 }
 
+// Server 1 has logged the reconfiguration, but has never served with the added servers.
+func TestWipedReplacementsElectNoMemberThatHasLoggedTheirAddition(t *testing.T) {
+	t.Parallel()
+	for _, missed := range []proto.PacketType{proto.PacketCommitAndActivate, proto.PacketUpToDate} {
+		t.Run(missed.String(), func(t *testing.T) {
+			s := newScript(t, 1, func(o *Options) { withReconfig(o); o.Voters = 5 })
+			stale, added := s.hosts[0], s.hosts[3:]
+			s.makeLeader(s.hosts[2])
+			s.reconfigure(s.hosts[:3]...)
+			s.write(s.clients[0], 0)
+			s.onceBefore(stale, missed, func() { stale.Crash(false) })
+			if missed == proto.PacketUpToDate {
+				stale.switchOff()
+			}
+			s.reconfigure(stale, added[0], added[1])
+			if missed == proto.PacketUpToDate {
+				stale.start()
+				s.await("the crash", func() bool { return !stale.up })
+			}
+			require.GreaterOrEqual(t, stale.logged, s.check.config.Version)
+			s.writeAndStop()
+			for _, h := range added {
+				h.LoseDisk()
+				h.diskReplaced = false
+			}
+			stale.start()
+			s.restartWith(s.check.config, added...)
+			require.Nil(t, s.newestLeader())
+			assert.Contains(t, stale.m.MissingConsent(), "written by the voters 1,4,5")
+		})
+	}
+}
+
 func TestWipedServerWithOracleElectsNoStalePeer(t *testing.T) {
 	t.Parallel()
 	for _, isDynamic := range []bool{false, true} {
