@@ -21,6 +21,7 @@ type disaster struct {
 	kind   Kind
 	random random
 	config *quorum.Config // the one in force; other servers stay off
+	hasID  bool           // the ensemble had its id when the copies were made
 	copies []diskCopy     // by the index of the server
 	later  []diskCopy     // the same, a moment later
 	kept   proto.Zxid     // the last transaction that was committed when they were made
@@ -38,6 +39,7 @@ func (w *World) prepareDisaster() {
 		return
 	}
 	x.config, x.kept, x.epoch = w.check.config, w.check.lastCommitted(), w.check.epoch
+	x.hasID = leader.rep.EnsembleID() != ""
 	isUnfit := func(h *Host) bool { return h.corrupt != "" || h.entered != x.epoch }
 	if slices.ContainsFunc(w.members(), isUnfit) {
 		return

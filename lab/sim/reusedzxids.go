@@ -130,7 +130,7 @@ func (w *World) letReturn(h *Host, others []*Host, r random) bool {
 	}
 	// If the copies are older than the ensemble's id, the restored servers have made another one.
 	id, other := h.rep.EnsembleID(), leader.rep.EnsembleID()
-	if id != "" && other != "" && id != other && !h.m.Serving() {
+	if !w.disaster.hasID && id != "" && other != "" && id != other && !h.m.Serving() {
 		return w.emptyAndJoin(h)
 	}
 	if isLater {
