@@ -239,3 +239,30 @@ func TestListsAreAppliedLast(t *testing.T) {
 	reads := c.plan(map[string]nodePart{"/": nodeChildren, "/a": data | nodeChildren, "/gone": data})
 	assert.Equal(t, []partRead{{"/a", data}, {"/", nodeChildren}}, reads)
 }
+
+// TestTreeDeletedAtOnce makes the cache read a node after it has removed the node's parent.
+func TestTreeDeletedAtOnce(t *testing.T) {
+	t.Parallel()
+	ctx, root, c, reported := testContext(t), uniquePath(t), client(t), make(changes, 10)
+	require.NoError(t, c.ensure(ctx, root+"/a"))
+	NewTreeCache(c, root, reported.record, func(ch Change) {
+		if ch.Type == Added && ch.Node.Path == root+"/a" { // the events arrive before the response
+			_, err := c.multi(ctx, &zk.DeleteRequest{Path: root + "/a", Version: -1},
+				&zk.DeleteRequest{Path: root, Version: -1})
+			assert.NoError(t, err)
+		}
+	})
+	reported.expect(t, "added "+root+"=", "added "+root+"/a=", "removed "+root+"/a=", "removed "+root+"=")
+	require.NoError(t, c.ensure(ctx, root))
+	reported.expect(t, "added "+root+"=")
+}
+
+func TestNodeWithTheSameZxidsAfterAWipe(t *testing.T) {
+	reported := make(changes, 2)
+	c := &cache{nodes: map[string]*cached{}}
+	c.onChange = append(c.onChange, reported.record)
+	c.put(Node{"/a", []byte("old"), zk.Stat{Czxid: 2, Mzxid: 2, Ctime: 1000}})
+	c.put(Node{"/a", []byte("new"), zk.Stat{Czxid: 2, Mzxid: 2, Ctime: 2000}})
+	close(reported)
+	reported.expect(t, "added /a=old", "updated /a=new")
+}

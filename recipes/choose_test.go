@@ -240,6 +240,10 @@ func TestDiscoverFollowsRules(t *testing.T) {
 		slices.Sort(hosts)
 		return strings.Join(slices.Compact(hosts), "")
 	}
+	reused := map[string]string{"version": "2"}
+	assert.Equal(t, "c", picked(reused))
+	reused["version"] = ""
+	assert.Equal(t, "b", picked(reused), "a map that the caller has changed")
 	for want, params := range map[string]map[string]string{"bc": nil, "b": {"version": ""}, "c": {"version": "2"}, "d": {DubboTag: "gray"}} {
 		assert.Equal(t, want, picked(params), "%v", params)
 	}
@@ -248,6 +252,31 @@ func TestDiscoverFollowsRules(t *testing.T) {
 	require.NoError(t, c.remove(ctx, override))
 	create(base+"/config/dubbo/S::.condition-router", `conditions: ["=> host != b"]`)
 	wait.Until(t, "the new rules", func() bool { return picked(nil) == "ac" })
+}
+
+func TestDiscoverDubboApplicationAmongOthers(t *testing.T) {
+	t.Parallel()
+	ctx, base, c := testContext(t), uniquePath(t), client(t)
+	app := path.Base(base)
+	dir := base + "/" + app
+	for node, data := range map[string]string{
+		rulePath(app + ".tag-router"): "tags: [{name: gray, addresses: [a]}]",
+		dir + "/a":                    `{"address":"a","port":1,"payload":{"@class":"org.apache.dubbo.X"}}`,
+		dir + "/b":                    `{"address":"b","port":1}`,
+		dir + "/c":                    "{",
+	} {
+		require.NoError(t, c.ensure(ctx, path.Dir(node)))
+		must.Get(c.create(ctx, node, []byte(data), zk.FlagEphemeral))(t)
+	}
+	r := NewRegistry(c, base, CuratorServices)
+	s := must.Get(r.Discover(ctx, app))(t)
+	s.Close()
+	require.Len(t, s.Instances(), 2)
+	assert.Equal(t, "gray", s.Instances()[0].Params[DubboTag])
+	assert.Contains(t, s.Unreadable(), "c")
+	forbid(t, c, dir)
+	_, err := r.Discover(ctx, app)
+	assert.ErrorIs(t, err, zk.ErrNoAuth)
 }
 
 func TestCostlyRulesAreRefused(t *testing.T) {

@@ -87,3 +87,13 @@ func TestWithoutServer(t *testing.T) {
 		c.Close()
 	}
 }
+
+func TestCallsOnAClosedClient(t *testing.T) {
+	t.Parallel()
+	ctx, c := testContext(t), client(t)
+	must.Get(c.session(ctx))(t)
+	c.Conn().Close()
+	receive(t, c.connClosed, "the end of the connection")
+	_, err := NewGroup(c, uniquePath(t)).Join(ctx, "a", nil)
+	assert.ErrorIs(t, err, ErrClosed)
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // TestListsAreComplete replaces all instances of a service, which is also a group, at once.
@@ -30,7 +31,8 @@ func TestListsAreComplete(t *testing.T) {
 	go func() { _ = g.Watch(ctx, func(m map[string][]byte) { groups <- m }) }()
 	require.Len(t, lists, 1)
 	assert.Len(t, <-lists, n)
-	assert.Len(t, receive(t, groups, "the members"), n)
+	first := receive(t, groups, "the members")
+	assert.Len(t, first, n)
 	var ops []any
 	for i := range n {
 		old, next := base+"/s/"+numbered("a")(i), base+"/s/"+numbered("b")(i)
@@ -43,6 +45,7 @@ func TestListsAreComplete(t *testing.T) {
 	assert.Equal(t, numbered("b")(0), list[0].ID)
 	assert.Len(t, members, n)
 	assert.Contains(t, members, numbered("b")(0))
+	assert.Contains(t, first, numbered("a")(0), "an earlier map has changed")
 }
 
 const opGetChildren2 = 12
@@ -150,11 +153,13 @@ func TestKnownNodesDelayNoList(t *testing.T) {
 	ctx, dir, c := testContext(t), uniquePath(t), client(t)
 	require.NoError(t, c.ensure(ctx, dir+"/flapping"))
 	lists, reads := make(chan []string, 1000), 0
+	var wasRemoved atomic.Bool
 	reader := spiedClient(t, func(request []byte) {
 		if bytes.Contains(request, []byte("/flapping")) {
 			reads++
 			if reads > 1 {
 				_ = c.remove(ctx, dir+"/flapping")
+				wasRemoved.Store(true)
 			}
 		} else if int32At(request, 8) == opGetChildren2 {
 			_, _ = c.create(ctx, dir+"/flapping", nil, 0)
@@ -165,10 +170,61 @@ func TestKnownNodesDelayNoList(t *testing.T) {
 	defer k.Close()
 	assert.Equal(t, []string{"+flapping"}, receive(t, lists, "the first list"))
 	must.Get(c.set(ctx, dir+"/flapping", nil, -1))(t)
+	wait.Until(t, "a removal that no listing overlaps", wasRemoved.Load)
 	for _, name := range []string{"a", "b", "c"} {
 		must.Get(c.create(ctx, dir+"/"+name, nil, 0))(t)
 		assert.Equal(t, []string{"+" + name}, receive(t, lists, "the next list"))
 	}
+}
+
+// TestKnownNodeHidesNoGap has a known node and a new one that are both gone when they are read.
+func TestKnownNodeHidesNoGap(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, lists := testContext(t), uniquePath(t), client(t), make(chan []Change, 10)
+	name, known, n := numbered(dir+"/i"), dir+"/known", 1
+	for _, p := range []string{name(0), known} {
+		require.NoError(t, c.ensure(ctx, p))
+	}
+	var isFlapping, wasRemoved atomic.Bool
+	reader := spiedClient(t, func(request []byte) {
+		switch {
+		case !isFlapping.Load():
+		case int32At(request, 8) == opGetChildren2:
+			_, _ = c.create(ctx, known, nil, 0)
+		case bytes.Contains(request, []byte(known)):
+			_ = c.remove(ctx, known)
+			wasRemoved.Store(true)
+		case n < 5 && bytes.Contains(request, []byte(name(n))):
+			replace(t, c, name(n), name(n+1))
+			n++
+		}
+	})
+	k := newCache(reader, dir, cacheOptions{depth: 1, onComplete: func(c []Change) { lists <- c }})
+	defer k.Close()
+	receive(t, lists, "the first list")
+	isFlapping.Store(true)
+	must.Get(c.set(ctx, known, nil, -1))(t)
+	wait.Until(t, "a removal that no listing overlaps", wasRemoved.Load)
+	replace(t, c, name(0), name(1))
+	assert.Equal(t, []string{"-" + path.Base(name(0)), "+" + path.Base(name(5))},
+		describe(receive(t, lists, "the second list")))
+}
+
+func TestStoppedCachePublishesNoPartialList(t *testing.T) {
+	t.Parallel()
+	dir, c, started := uniquePath(t), client(t), make(chan *cache, 1)
+	fill(t, c, dir, 2, nil, numbered("i"))
+	k := newCache(c, dir, cacheOptions{
+		depth: 1,
+		onChange: []func(Change){func(change Change) {
+			if change.Node.Path == numbered(dir+"/i")(0) {
+				(<-started).stop()
+			}
+		}},
+		onComplete: func(list []Change) { t.Errorf("got the list %v", describe(list)) },
+	})
+	started <- k
+	receive(t, k.ended, "the end of the cache")
 }
 
 // TestDeletionReportedBeforeItsSuccessor gives a cache only the event of a replaced node. After a
@@ -221,9 +277,7 @@ func TestDeletionBelowAParentThatCannotBeListed(t *testing.T) {
 	fill(t, c, dir, 2, nil, func(i int) string { return fmt.Sprint(i) })
 	k := NewChildrenCache(client(t), dir, reported.record)
 	reported.expect(t, "added "+dir+"/0=", "added "+dir+"/1=")
-	must.Get(retry(ctx, c, func(conn *zk.Conn) (*zk.Stat, error) {
-		return conn.SetACL(dir, zk.WorldACL(zk.PermAll&^zk.PermRead), -1)
-	}))(t)
+	forbid(t, c, dir)
 	require.NoError(t, c.remove(ctx, dir+"/0"))
 	reported.expect(t, "removed "+dir+"/0=")
 	k.Close()

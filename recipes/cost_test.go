@@ -86,6 +86,25 @@ func TestReadsAreConcurrent(t *testing.T) {
 	}
 }
 
+func TestChangedDataCostsNoListing(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, reported := testContext(t), uniquePath(t), client(t), make(changes, 10)
+	require.NoError(t, c.ensure(ctx, dir+"/a"))
+	var listings atomic.Int64
+	k := NewTreeCache(spiedClient(t, func(request []byte) {
+		if int32At(request, 8) == opGetChildren2 {
+			listings.Add(1)
+		}
+	}), dir, reported.record)
+	require.NoError(t, k.Ready(ctx))
+	reported.expect(t, "added "+dir+"=", "added "+dir+"/a=")
+	for _, data := range []string{"1", "2"} {
+		must.Get(c.set(ctx, dir+"/a", []byte(data), -1))(t)
+		reported.expect(t, "updated "+dir+"/a="+data)
+	}
+	assert.EqualValues(t, 2, listings.Load(), "one per node")
+}
+
 func TestPickCopiesNothing(t *testing.T) {
 	s := &Service{list: instances(make([]int, 100)...)}
 	s.list[0].Disabled = true

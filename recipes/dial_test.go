@@ -177,6 +177,75 @@ func TestQueuedResponsesDoNotExtendThePeriod(t *testing.T) {
 	}
 }
 
+func TestResponsesThatRenewNoSession(t *testing.T) {
+	for name, code := range map[string]int32{
+		"credentials": 0, "expired": codeSessionExpired, "moved": codeSessionMoved,
+	} {
+		inVirtualTime(t, name, func(t *testing.T) {
+			c, _ := connectScripted(t, Options{}, func(s *scripted) {
+				if s.n == 0 {
+					s.grant(1)
+					s.respond(code)
+					_, _ = io.Copy(io.Discard, s)
+				}
+			})
+			s, start := must.Get(c.session(t.Context()))(t), time.Now()
+			time.Sleep(time.Second)
+			if code == 0 {
+				require.NoError(t, c.conn.AddAuth("digest", []byte("a:b")))
+			} else {
+				_, _, _ = c.conn.Exists("/")
+			}
+			<-s.ctx.Done()
+			assert.Equal(t, scriptedTimeout*5/6, time.Since(start))
+		})
+	}
+}
+
+// TestPeriodAndLateCalls covers timers and responses that have waited for the client's mutex.
+func TestPeriodAndLateCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Client{granted: grant{1, scriptedTimeout}, changed: make(chan struct{}), done: make(chan struct{})}
+		respond := func(sent time.Time) *session {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.renewSession(sent)
+			return c.current
+		}
+		assert.Nil(t, respond(time.Now().Add(-scriptedTimeout)), "an old response")
+		first := respond(time.Now())
+		time.Sleep(scriptedTimeout)
+		second := respond(time.Now())
+		first.timer.Reset(0)
+		second.timer.Reset(0)
+		time.Sleep(time.Second)
+		assert.NoError(t, second.ctx.Err())
+		c.stop(ErrClosed)
+		assert.Nil(t, respond(time.Now()), "a closed client")
+	})
+}
+
+func TestSendTimesOfOneXid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, start := sendTimes{byXid: map[int32][]time.Time{}}, time.Now()
+		s.add(xidPing)
+		time.Sleep(time.Second)
+		s.add(xidPing)
+		assert.Equal(t, start, s.take(xidPing))
+		assert.Equal(t, start.Add(time.Second), s.take(xidPing))
+		assert.Empty(t, s.byXid)
+	})
+}
+
+// TestReadBeforeWatchesKeepsTheZxid answers a read before go-zookeeper has sent its watches.
+func TestReadBeforeWatchesKeepsTheZxid(t *testing.T) {
+	c := &trackedConn{dialer: &dialer{client: &Client{lastZxid: 7}}, hasSession: true}
+	c.unanswered.byXid = map[int32][]time.Time{5: {time.Now()}}
+	header := proto.ReplyHeader{Xid: 5, Zxid: 99}
+	require.NoError(t, c.scan(proto.AppendBuf(nil, header.Append(nil))))
+	assert.EqualValues(t, 7, c.client.lastZxid)
+}
+
 // TestSlowLinkKeepsThePeriod reads for many session timeouts, ten nodes per second.
 func TestSlowLinkKeepsThePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -214,6 +283,25 @@ func TestBlockedWriteDoesNotCostTheSession(t *testing.T) {
 		s := must.Get(c.session(t.Context()))(t)
 		time.Sleep(time.Minute)
 		assert.NoError(t, s.ctx.Err())
+	})
+}
+
+// TestFailedWriteClosesTheConnection has a server that sends events, but receives nothing.
+func TestFailedWriteClosesTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, count := connectScripted(t, Options{}, func(s *scripted) {
+			if s.n > 0 {
+				s.serve(1)
+				return
+			}
+			s.grant(1)
+			for range 60 {
+				time.Sleep(time.Second)
+				s.write(int32(-1), int64(-1), int32(0), int32(3), int32(3), int32(1), []byte("/"))
+			}
+		})
+		time.Sleep(2 * scriptedTimeout)
+		assert.EqualValues(t, 2, count.Load(), "connections")
 	})
 }
 
@@ -360,10 +448,24 @@ func TestRejectedCredentials(t *testing.T) {
 }
 
 func TestOtherRejectedCredentialsKeepTheClient(t *testing.T) {
-	t.Parallel()
-	c := clientWith(t, Options{Scheme: "digest", Auth: []byte("a:b")})
-	require.ErrorIs(t, c.Conn().AddAuth("unknown", []byte("a:b")), zk.ErrAuthFailed)
-	must.Get(c.exists(testContext(t), "/"))(t)
+	for _, other := range []string{"unknown secret", "token wrong"} {
+		inVirtualTime(t, other, func(t *testing.T) {
+			c, _ := connectScripted(t, Options{Scheme: "token", Auth: []byte("secret")}, func(s *scripted) {
+				s.grant(1)
+				if s.n == 0 {
+					s.respond(0)
+					s.respond(codeAuthFailed)
+					return
+				}
+				for s.respond(0) {
+				}
+			})
+			<-c.authenticated
+			scheme, auth, _ := strings.Cut(other, " ")
+			require.ErrorIs(t, c.Conn().AddAuth(scheme, []byte(auth)), zk.ErrAuthFailed)
+			must.Get(c.exists(withinMinutes(t), "/"))(t)
+		})
+	}
 }
 
 func TestServerWithOlderData(t *testing.T) {
@@ -389,6 +491,7 @@ func TestServerWithOlderData(t *testing.T) {
 			must.Get(c.exists(withinMinutes(t), "/"))(t)
 			if isWiped {
 				assert.EqualValues(t, 2, c.Conn().SessionID())
+				assert.Greater(t, time.Since(start), scriptedTimeout*3/2, "the session may still exist")
 				assert.Less(t, time.Since(start), 2*scriptedTimeout)
 			} else {
 				assert.Greater(t, time.Since(start), time.Minute, "read from a server with older data")

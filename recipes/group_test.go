@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-zookeeper/zk"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -56,6 +57,24 @@ func TestGroup(t *testing.T) {
 	m, err := observer.Members(ctx)
 	require.NoError(t, err)
 	assert.Empty(t, m)
+}
+
+func TestGroupWithAnACL(t *testing.T) {
+	t.Parallel()
+	ctx, dir := testContext(t), uniquePath(t)
+	outsider := client(t)
+	require.NoError(t, outsider.ensure(ctx, dir))
+	o := Options{Scheme: "digest", Auth: []byte("a:b"), ACL: zk.DigestACL(zk.PermAll, "a", "b")}
+	g := NewGroup(clientWith(t, o), dir)
+	must.Get(g.Join(ctx, "a", nil))(t)
+	_, err := NewGroup(outsider, dir).Members(ctx)
+	assert.ErrorIs(t, err, zk.ErrNoAuth)
+	watching, stop := context.WithCancel(ctx)
+	err = g.Watch(watching, func(m map[string][]byte) {
+		assert.Contains(t, m, "a")
+		stop()
+	})
+	assert.ErrorIs(t, err, context.Canceled)
 }
 
 func TestGroupEachStep(t *testing.T) {

@@ -3,6 +3,7 @@ package recipes
 import (
 	"context"
 	"errors"
+	"path"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"zebu/test/harness/level"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 func TestRWMutex(t *testing.T) {
@@ -124,6 +126,31 @@ func TestSemaphore(t *testing.T) {
 		_, err = sem("d", 0).Acquire(ctx)
 		assert.Error(t, err, "a semaphore with 0 leases has granted one")
 	}
+}
+
+func TestSemaphoreWaiterLosesItsNode(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c := testContext(t), uniquePath(t), client(t)
+	holder := must.Get(NewSemaphore(c, dir, 1, LockOptions{}).Acquire(ctx))(t)
+	waiter, got := NewSemaphore(client(t), dir, 1, LockOptions{}), make(chan error, 1)
+	go func() { _, err := waiter.Acquire(ctx); got <- err }()
+	leases := path.Dir(holder.Path())
+	wait.Until(t, "the waiter's watch", func() bool {
+		waiter.c.mu.Lock()
+		defer waiter.c.mu.Unlock()
+		return waiter.c.watches[watchKey{childWatch, leases}] != nil
+	})
+	for _, name := range awaitChildCount(t, c, leases, 2) {
+		if name != path.Base(holder.Path()) {
+			require.NoError(t, c.remove(ctx, leases+"/"+name))
+		}
+	}
+	wait.Until(t, "the waiter's next node", func() bool {
+		require.Empty(t, got, "a second holder of one")
+		return len(must.Get(c.children(ctx, leases))(t)) == 2
+	})
+	require.NoError(t, holder.Release(ctx))
+	assert.NoError(t, receive(t, got, "the lease"))
 }
 
 func TestSemaphoreEachStep(t *testing.T) {

@@ -105,6 +105,14 @@ func uniquePath(t *testing.T) string {
 	return fmt.Sprintf("/%s-%d", strings.ReplaceAll(t.Name(), "/", "-"), pathCount.Add(1))
 }
 
+// forbid takes the permission to read a node from all clients.
+func forbid(t *testing.T, c *Client, p string) {
+	t.Helper()
+	must.Get(retry(testContext(t), c, func(conn *zk.Conn) (*zk.Stat, error) {
+		return conn.SetACL(p, zk.WorldACL(zk.PermAll&^zk.PermRead), -1)
+	}))(t)
+}
+
 // receive waits until ch is closed or has a value.
 func receive[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()

@@ -114,6 +114,12 @@ func TestCuratorInstance(t *testing.T) {
 	assert.True(t, back.Disabled)
 	_, err = ParseInstance(CuratorServices, "s", "i", []byte("10.0.0.1"))
 	assert.Error(t, err, "text is accepted")
+	for id, want := range map[string]string{
+		`"a\/\u00e9"`: "a/é", "\"\xff\"": "\ufffd", "12": "12", "1e2": "100", "null": "node", "{}": "node",
+	} {
+		i := must.Get(ParseInstance(CuratorServices, "s", "node", []byte(`{"id":`+id+`}`)))(t)
+		assert.Equal(t, want, i.ID, id)
+	}
 }
 
 func TestDubboInstance(t *testing.T) {
@@ -168,6 +174,16 @@ func TestBalancers(t *testing.T) {
 	d, _ := least.Pick(instances(0, 0), "")
 	picked = append(picked, a.ID, b.ID, c.ID, d.ID)
 	assert.Equal(t, "0120"+"0010200"+"0110"[:3]+"0", strings.Join(picked, ""))
+}
+
+func TestWeightedWhileInstancesComeAndGo(t *testing.T) {
+	b, picks := &Weighted{}, map[string]int{}
+	for n := range 100 {
+		i, _ := b.Pick(append(instances(100, 100), Instance{ID: fmt.Sprint("new", n), Weight: 1}), "")
+		picks[i.ID]++
+	}
+	assert.InDelta(t, 50, picks["1"], 2)
+	assert.Len(t, b.credit, 3)
 }
 
 func TestConsistentHash(t *testing.T) {

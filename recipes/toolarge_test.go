@@ -79,3 +79,31 @@ func TestLargeItemOutlastsLostConnection(t *testing.T) {
 		require.NoError(t, NewQueue(c, uniquePath(t), QueueOptions{}).Put(testContext(t), make([]byte, 5000)))
 	})
 }
+
+func TestLargeRequestAndClosedConnections(t *testing.T) {
+	large := make([]byte, 5000)
+	inVirtualTime(t, "an outage is no limit", func(t *testing.T) {
+		c, _ := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			if s.n < 4*sizeProbes {
+				s.read()
+				return
+			}
+			for s.respond(0) {
+			}
+		})
+		_, err := c.create(withinMinutes(t), "/a", large, 0)
+		assert.ErrorIs(t, err, zk.ErrConnectionClosed)
+	})
+	inVirtualTime(t, "kazoo's lease", func(t *testing.T) {
+		c, _ := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			for r := s.read(); r != nil && len(r) < len(large); r = s.read() {
+				s.write(r[:4], int64(7), int32(0), [68]byte{})
+			}
+		})
+		s := NewSemaphore(c, "/s", 1, LockOptions{Layout: Kazoo, ID: string(large)})
+		_, err := s.createKazooLease(withinMinutes(t), &Lease{node: &leaseNode{path: "/m"}})
+		assert.ErrorIs(t, err, errTooLarge)
+	})
+}
