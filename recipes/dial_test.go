@@ -424,6 +424,19 @@ func TestResetWhileCredentialsAreSent(t *testing.T) {
 	})
 }
 
+func TestUsedConnectionsCostNoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, count := connectScripted(t, Options{}, func(s *scripted) {
+			s.grant(1)
+			s.respond(0)
+		})
+		for start := time.Now(); count.Load() < 20; {
+			must.Get(c.exists(withinMinutes(t), "/"))(t)
+			require.Zero(t, time.Since(start))
+		}
+	})
+}
+
 func TestRejectedCredentials(t *testing.T) {
 	for name, accepted := range map[string]int{"at first": 0, "after a reconnect": 1} {
 		inVirtualTime(t, name, func(t *testing.T) {
