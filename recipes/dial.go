@@ -200,7 +200,8 @@ func (c *trackedConn) Write(b []byte) (int, error) {
 func (c *trackedConn) hasOwnCredentials(request []byte) bool {
 	const schemeAt = 20 // after the header, a type and the scheme's length
 	scheme := request[schemeAt:][:int32At(request, schemeAt-4)]
-	return c.o.Scheme != "" && string(scheme) == c.o.Scheme && bytes.HasSuffix(request, c.o.Auth)
+	auth := request[schemeAt+len(scheme)+4:]
+	return c.o.Scheme != "" && string(scheme) == c.o.Scheme && bytes.Equal(auth, c.o.Auth)
 }
 
 func int32At(b []byte, offset int) int32 { return int32(binary.BigEndian.Uint32(b[offset:])) }

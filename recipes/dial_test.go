@@ -461,7 +461,7 @@ func TestRejectedCredentials(t *testing.T) {
 }
 
 func TestOtherRejectedCredentialsKeepTheClient(t *testing.T) {
-	for _, other := range []string{"unknown secret", "token wrong"} {
+	for _, other := range []string{"unknown secret", "token wrong", "token old-secret"} {
 		inVirtualTime(t, other, func(t *testing.T) {
 			c, _ := connectScripted(t, Options{Scheme: "token", Auth: []byte("secret")}, func(s *scripted) {
 				s.grant(1)
