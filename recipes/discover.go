@@ -232,7 +232,8 @@ func (s *Service) Pick(b Balancer, key string) (i Instance, done func(), err err
 
 // PickMatching is [Service.Pick] among the instances that have all of params, such as Dubbo's
 // "version" and "group". The value "" selects the instances without that parameter. An instance
-// with a [DubboTag] is picked only if params has that tag.
+// with a [DubboTag] is picked only if params has that tag. Use one balancer per set of parameters,
+// because a balancer keeps its position in only one list.
 func (s *Service) PickMatching(
 	b Balancer, key string, params map[string]string,
 ) (i Instance, done func(), err error) {

@@ -64,7 +64,8 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 
 // Watch calls f with the members, and again whenever they change. Each call has all members of one
 // moment, so there is none while new members keep leaving before their first read. Watch returns
-// when ctx ends or the server rejects a request.
+// when ctx ends, or if the server rejects a read for the first call. Later calls omit members that
+// the client may not read.
 func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) error {
 	members := map[string][]byte{}
 	latest := make(chan map[string][]byte, 1)
