@@ -179,7 +179,9 @@ func TestQueuedResponsesDoNotExtendThePeriod(t *testing.T) {
 
 func TestResponsesThatRenewNoSession(t *testing.T) {
 	for name, code := range map[string]int32{
-		"credentials": 0, "expired": codeSessionExpired, "moved": codeSessionMoved,
+		"credentials": 0,
+		"expired":     codeSessionExpired,
+		"moved":       codeSessionMoved,
 	} {
 		inVirtualTime(t, name, func(t *testing.T) {
 			c, _ := connectScripted(t, Options{}, func(s *scripted) {

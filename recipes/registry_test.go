@@ -115,7 +115,12 @@ func TestCuratorInstance(t *testing.T) {
 	_, err = ParseInstance(CuratorServices, "s", "i", []byte("10.0.0.1"))
 	assert.Error(t, err, "text is accepted")
 	for id, want := range map[string]string{
-		`"a\/\u00e9"`: "a/é", "\"\xff\"": "\ufffd", "12": "12", "1e2": "100", "null": "node", "{}": "node",
+		`"a\/\u00e9"`: "a/é",
+		"\"\xff\"":    "\ufffd",
+		"12":          "12",
+		"1e2":         "100",
+		"null":        "node",
+		"{}":          "node",
 	} {
 		i := must.Get(ParseInstance(CuratorServices, "s", "node", []byte(`{"id":`+id+`}`)))(t)
 		assert.Equal(t, want, i.ID, id)
