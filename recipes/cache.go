@@ -75,6 +75,8 @@ type cacheOptions struct {
 	// onComplete gets the changes below the root, one per path, whenever the cache has the data of
 	// all listed nodes. Ready waits for its first call, which may have no changes.
 	onComplete func([]Change)
+	// rejected gets the error of a rejected read of the root, if it has room. It may be nil.
+	rejected chan<- error
 }
 
 // cached is a node with the names of its cached children.
@@ -230,14 +232,24 @@ func (c *cache) refresh(ctx context.Context) (isComplete bool, err error) {
 				return false, cmp.Or(ctx.Err(), err)
 			}
 			if err != nil {
-				c.mu.Lock()
-				c.err = err
-				c.mu.Unlock()
+				c.recordRejection(r.path, err)
 			}
 		}
 		dirty = unread
 	}
 	return isComplete, nil
+}
+
+func (c *cache) recordRejection(p string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = err
+	if p == c.root {
+		select {
+		case c.rejected <- err:
+		default:
+		}
+	}
 }
 
 // plan returns the reads for the dirty nodes, in the order in which to apply them. The server

@@ -64,8 +64,8 @@ func (g *Group) Members(ctx context.Context) (map[string][]byte, error) {
 
 // Watch calls f with the members, and again whenever they change. Each call has all members of one
 // moment, so there is none while new members keep leaving before their first read. Watch returns
-// when ctx ends, or if the server rejects a read for the first call. Later calls omit members that
-// the client may not read.
+// when ctx ends, or if the server rejects a read of the directory, or any read for the first call.
+// Later calls omit members that the client may not read.
 func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) error {
 	members := map[string][]byte{}
 	latest := make(chan map[string][]byte, 1)
@@ -82,7 +82,8 @@ func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) er
 		}
 		latest <- maps.Clone(members)
 	}
-	cache := newCache(g.c, g.dir, cacheOptions{depth: 1, onComplete: update})
+	rejected := make(chan error, 1)
+	cache := newCache(g.c, g.dir, cacheOptions{depth: 1, onComplete: update, rejected: rejected})
 	defer cache.Close()
 	if err := cache.Ready(ctx); err != nil {
 		return fmt.Errorf("members of %s: %w", g.dir, err)
@@ -91,6 +92,8 @@ func (g *Group) Watch(ctx context.Context, f func(members map[string][]byte)) er
 		select {
 		case m := <-latest:
 			f(m)
+		case err := <-rejected:
+			return fmt.Errorf("members of %s: %w", g.dir, err)
 		case <-ctx.Done():
 			return g.c.contextError(ctx)
 		case <-g.c.done:

@@ -125,3 +125,17 @@ func TestGroupLeaveWhileJoining(t *testing.T) {
 	assert.NoError(t, err)
 	assert.Empty(t, names)
 }
+
+func TestGroupWatchEndsIfItsDirectoryIsUnreadable(t *testing.T) {
+	t.Parallel()
+	ctx, dir, c, f := testContext(t), uniquePath(t), client(t), newFaults(-1, requestLost)
+	require.NoError(t, c.ensure(ctx, dir))
+	group, called, ended := NewGroup(faultyClient(t, f), dir), make(chan bool, 1), make(chan error, 1)
+	go func() { ended <- group.Watch(ctx, func(map[string][]byte) { called <- true }) }()
+	receive(t, called, "the first call")
+	must.Get(retry(ctx, c, func(conn *zk.Conn) (*zk.Stat, error) {
+		return conn.SetACL(dir, zk.WorldACL(zk.PermAll&^zk.PermRead), -1)
+	}))(t)
+	f.expire(t) // no event reports a change of an ACL
+	assert.ErrorIs(t, <-ended, zk.ErrNoAuth)
+}
