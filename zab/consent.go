@@ -70,6 +70,13 @@ func (c *consent) recordAckEpoch(p *peer, suffix []byte) {
 	}
 }
 
+// leadsInPlaceOf reports whether p is as empty as this leader, and cannot be elected. After an
+// interrupted first start, such a voter can be the only one that has entered an epoch.
+func (l *Leader) leadsInPlaceOf(p *peer) bool {
+	bothEmpty := l.o.Succession.IsEmpty && p.last == 0
+	return bothEmpty && !p.observer && l.committedVerifier.Weight(p.id) == 0
+}
+
 // missingConsent says whose consent is missing if these servers accept the epoch, or returns "".
 func (l *Leader) missingConsent(accepting quorum.Set) string {
 	s, present := &l.o.Succession, accepting.Union(l.consent.abstainers)

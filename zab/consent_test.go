@@ -1,6 +1,7 @@
 package zab
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -208,5 +209,32 @@ func TestLearnerThatDiscardsItsHistoryGivesNoConsentForIt(t *testing.T) {
 		l.DiskWriteDone(AcceptEpoch)
 		sent := l.Ready().Messages
 		assert.Equal(t, append(proto.AppendInt32(nil, 0), want...), sent[len(sent)-1].Packet.Data)
+	}
+}
+
+func TestEmptyLeaderAcceptsALaterEpochOfAnEmptyVoterWithoutWeight(t *testing.T) {
+	for name, c := range map[string]struct {
+		weight  int64
+		last    proto.Zxid
+		isAhead bool
+	}{
+		"without weight":    {0, 0, false},
+		"with weight":       {1, 0, true},
+		"with transactions": {0, proto.MakeZxid(1, 1), true},
+	} {
+		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
+		o.Committed, o.Succession = testConfig(serverIDs{1, 2, 3}, nil, 0), Succession{IsEmpty: true}
+		o.Committed.Groups = []quorum.Group{{ID: 1, Servers: serverIDs{1, 2, 3}}}
+		o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3, Value: c.weight}}
+		l := NewLeader(o, 0)
+		p := &played{masterRole: l, t: t, leader: l}
+		info := infoPacket(3, proto.ExtDurable)
+		info.Zxid = proto.MakeZxid(1, 0)
+		p.LinkUp(3)
+		p.Recv(3, info)
+		p.answer(map[proto.ServerID]int{2: empty})
+		p.Recv(3, packet(proto.PacketAckEpoch, c.last, proto.AppendInt32(nil, 1)...))
+		assert.Equal(t, c.isAhead, errors.Is(p.Ready().Ended, ErrAhead), name)
+		assert.Equal(t, !c.isAhead, l.HasConsent(), name)
 	}
 }
