@@ -336,6 +336,7 @@ func (e *editor) finish() {
 		c.leave()
 	}
 	w.repaired = true
+	intact = intact.Minus(w.observersAhead(intact))
 	// Lines that halve the voters need the recovery command, which acceptloss.go covers.
 	lacksConsent := func(id proto.ServerID) bool {
 		return !quorum.ParseLineage(w.host(id).voting.Lineage).HasQuorums(intact)
@@ -344,4 +345,23 @@ func (e *editor) finish() {
 	if hasLeader && !w.Await(w.recoveryTimeout(), w.isIdle) {
 		w.recordFailure("servers do not agree after the edits: %s", w.describe())
 	}
+}
+
+// observersAhead returns the observers among ids that have logged more than each voter among them.
+// They cannot consent, because no server can tell whether those transactions were committed.
+func (w *World) observersAhead(ids quorum.Set) (ahead quorum.Set) {
+	last := func(id proto.ServerID) proto.Zxid {
+		if rep := w.host(id).rep; rep != nil {
+			return rep.LastLogged()
+		}
+		return 0
+	}
+	voters := ids.Intersect(w.config.Voters())
+	for _, id := range ids.Minus(voters).IDs() {
+		hasAsMuch := func(voter proto.ServerID) bool { return last(voter) >= last(id) }
+		if !slices.ContainsFunc(voters.IDs(), hasAsMuch) {
+			ahead.Add(id)
+		}
+	}
+	return ahead
 }
