@@ -1,19 +1,25 @@
 package gateway_test
 
 import (
+	"context"
+	"crypto/x509"
 	"encoding/base64"
 	"net/http"
+	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc/metadata"
 
 	"zebu/internal/security/audit"
+	"zebu/quorum"
 	"zebu/server/gateway"
 	"zebu/server/gateway/gatewaytest"
 	"zebu/test/harness/must"
@@ -44,4 +50,44 @@ func TestOutsideClientCannotNameItsCaller(t *testing.T) {
 	}
 	must.Get(readAll(must.Get(s.web(t).Do(put))(t).Body))(t)
 	check("JSON")
+}
+
+// The gRPC call names the JSON request, which is still in progress.
+func TestReconfigurationIsCheckedWithTheCallersOwnCertificate(t *testing.T) {
+	ca, ctx := newTestCA(t), testContext(t)
+	callers, decided := make(chan string, 2), make(chan struct{})
+	o := gateway.Options{TLS: ca.server()}
+	o.TLS.TrustedCAFile = ca.File
+	o.PermitReconfig = func(_ context.Context, _ netip.Addr, chain []*x509.Certificate) error {
+		name := ""
+		if len(chain) > 0 {
+			name = chain[0].Subject.CommonName
+		}
+		callers <- name
+		<-decided
+		return rpctypes.ErrGRPCPermissionDenied
+	}
+	config := must.Get(quorum.ParseConfig(twoMembers + "version=0"))(t)
+	s := start(t, gatewaytest.Options{Config: config}, o)
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.client("admin")}}
+	defer web.CloseIdleConnections()
+	cluster := pb.NewClusterClient(s.dialTLS(t, ca.client("app")))
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	defer close(decided)
+
+	calls.Go(func() {
+		resp, err := web.Post("https://"+s.addr+"/v3/cluster/member/remove", "application/json",
+			strings.NewReader(`{"ID":2}`))
+		if assert.NoError(t, err) {
+			resp.Body.Close()
+		}
+	})
+	assert.Equal(t, "admin", <-callers)
+	calls.Go(func() {
+		named := metadata.AppendToOutgoingContext(ctx, gateway.JSONCallKey, "1")
+		_, err := cluster.MemberRemove(named, &pb.MemberRemoveRequest{ID: 2})
+		assert.ErrorIs(t, err, rpctypes.ErrGRPCPermissionDenied)
+	})
+	assert.Equal(t, "app", <-callers)
 }

@@ -47,6 +47,12 @@ func (s *Server) OccupyMemory(size int64) (release func()) { return s.unread.Occ
 // CallerKey is the metadata key with which calls inside the process name their caller.
 const CallerKey = callerKey
 
+// JSONCallKey is the metadata key with which calls inside the process name their JSON request.
+const JSONCallKey = jsonCallKey
+
+// SelectionSize returns the memory that is reserved for the keys of a request.
+var SelectionSize = (*Server).selectionSize
+
 // LargeEncodings returns how many large slices of events are being sent.
 func (s *Server) LargeEncodings() int {
 	s.shared.mu.Lock()

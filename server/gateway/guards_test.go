@@ -350,3 +350,25 @@ func TestSelectionIsNotCountedOnAStalledNode(t *testing.T) {
 		require.ErrorContains(t, err, "Unavailable")
 	})
 }
+
+// A limit helps only if the selection can stop there.
+func TestMemoryIsReservedForAllSelectedKeys(t *testing.T) {
+	node := newNode(t, gatewaytest.Options{})
+	s := startInside(t, node, gateway.Options{})
+	for _, key := range []string{"k1", "k2", "k3"} {
+		must.Get(propose(t.Context(), node, mvcc.NewRecord(putKey(key))))(t)
+	}
+	for _, c := range []struct {
+		r    pb.RangeRequest
+		keys int64
+	}{
+		{pb.RangeRequest{}, 3},
+		{pb.RangeRequest{Limit: 1}, 1},
+		{pb.RangeRequest{Limit: 1, SortTarget: pb.RangeRequest_MOD}, 3},
+		{pb.RangeRequest{CountOnly: true}, 0},
+	} {
+		c.r.Key, c.r.RangeEnd = []byte("k"), []byte("l")
+		size := must.Get(gateway.SelectionSize(s.Server, t.Context(), &c.r))(t)
+		assert.Equal(t, c.keys*mvcc.SelectedKeyBytes(&c.r), size, "%v", &c.r)
+	}
+}

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -173,4 +176,39 @@ func (g *rig) tryUnder(c *condition, k *callKind) {
 	if err := g.callGRPC(k); err != nil {
 		g.t.Errorf("%s after the condition: got %v, want an answer", name, err)
 	}
+}
+
+// A server that lags could accept an old password, reuse a member's id, or miss a new lease.
+func TestLaggingServerDecidesNothingFromItsOldState(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.node.lags.Store(true)
+		g.node.sent.Store(0)
+		for _, k := range callKinds {
+			isAboutUsers := strings.HasPrefix(k.method, authAPI)
+			if isAboutUsers || k.method == clusterAPI+"MemberAdd" || k.method == leaseAPI+"LeaseTimeToLive" {
+				assert.ErrorIs(g.t, g.callGRPC(&k), rpctypes.ErrGRPCTimeout, k.method)
+			}
+		}
+		assert.Zero(g.t, g.node.sent.Load(), "changes")
+		resp := must.Get(g.web.Get("http://inside/readyz"))(g.t)
+		assert.Contains(g.t, must.Get(readAll(resp.Body))(g.t), "[-]linearizable_read")
+	})
+}
+
+func TestFullDiskIsAnAlarmOfItsMember(t *testing.T) {
+	withRig(t, func(g *rig) {
+		alarms := func(kind pb.AlarmType) []*pb.AlarmMember {
+			ctx, cancel := g.context()
+			defer cancel()
+			r := &pb.AlarmRequest{Alarm: kind}
+			return must.Get(pb.NewMaintenanceClient(g.conn).Alarm(ctx, r))(g.t).Alarms
+		}
+		g.node.isFull.Store(true)
+		own := alarms(pb.AlarmType_NONE)
+		require.Len(g.t, own, 1)
+		assert.Equal(g.t, pb.AlarmType_NOSPACE, own[0].Alarm)
+		assert.Empty(g.t, alarms(pb.AlarmType_CORRUPT))
+		g.apply(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: own[0].MemberID, Alarm: own[0].Alarm})
+		assert.Len(g.t, alarms(pb.AlarmType_NOSPACE), 1, "with the stored alarm")
+	})
 }

@@ -56,7 +56,10 @@ type faultyNode struct {
 	fault           atomic.Pointer[fault]
 	sent, executed  atomic.Int64 // changes
 	cutOff, stalled atomic.Bool
+	lags, isFull    atomic.Bool // read indexes time out; its disk is nearly full
 }
+
+func (n *faultyNode) RefusesPuts() bool { return n.isFull.Load() }
 
 func (n *faultyNode) Stalled() bool    { return n.stalled.Load() }
 func (n *faultyNode) Responsive() bool { return !n.stalled.Load() }
@@ -105,6 +108,9 @@ func (n *faultyNode) MoveLeader(context.Context, proto.ServerID) error {
 }
 
 func (n *faultyNode) ReadIndex(ctx context.Context) error {
+	if n.lags.Load() {
+		return rpctypes.ErrGRPCTimeout
+	}
 	_, err := ask(n, func() (any, error) { return nil, n.Node.ReadIndex(ctx) })
 	return err
 }

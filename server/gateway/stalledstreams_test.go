@@ -186,6 +186,17 @@ func TestRequestsOnStreamsDuringAStall(t *testing.T) {
 	}
 }
 
+func TestClientLeavesDuringAStall(t *testing.T) {
+	withStallRig(t, "", func(t *testing.T, g *stallRig) {
+		g.node.stalled.Store(true)
+		conn := g.dial(t)
+		require.NoError(t, must.Get(pb.NewWatchClient(conn).Watch(t.Context()))(t).Send(watchK))
+		synctest.Wait()
+		conn.Close()
+		synctest.Wait() // it hangs if the server keeps repeating the request
+	})
+}
+
 // The Go client does not restore a download.
 func TestStallDoesNotEndASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -6,11 +6,13 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
@@ -93,6 +95,14 @@ func TestStopEndsWaiters(t *testing.T) {
 type slowNode struct {
 	*gatewaytest.Node
 	delays chan delay
+	lags   *atomic.Bool // read indexes time out
+}
+
+func (n slowNode) ReadIndex(ctx context.Context) error {
+	if n.lags.Load() {
+		return rpctypes.ErrGRPCTimeout
+	}
+	return n.Node.ReadIndex(ctx)
 }
 
 type delay struct {
@@ -123,7 +133,7 @@ type queue struct {
 func forEachQueue(t *testing.T, test func(t *testing.T, q queue)) {
 	for kind, acquire := range acquirers {
 		t.Run(kind, func(t *testing.T) {
-			node := slowNode{newNode(t, gatewaytest.Options{}), make(chan delay, 1)}
+			node := slowNode{newNode(t, gatewaytest.Options{}), make(chan delay, 1), new(atomic.Bool)}
 			s := startInside(t, node, gateway.Options{Authenticator: prefixAuth{}})
 			ctx := metadata.AppendToOutgoingContext(testContext(t), "token", "q")
 			q := queue{t, ctx, s.dial(t), node, acquire}
@@ -200,6 +210,48 @@ func TestLatePutAndDeletionSpareTheRepeatedCall(t *testing.T) {
 		applyDeletion()
 		assert.EqualValues(t, 1, countKeys(t, q.node), "the holder's key")
 	})
+}
+
+// A repeated call that failed would delete the key with which its caller holds the lock.
+func TestFailedReadsEndAWaiterButNotTheHolder(t *testing.T) {
+	forEachQueue(t, func(t *testing.T, q queue) {
+		q.node.lags.Store(true)
+		assert.NoError(t, q.acquire(q.ctx, q.conn, 1))
+		assert.ErrorContains(t, q.acquire(q.ctx, q.conn, 2), "timed out")
+		assert.EqualValues(t, 1, countKeys(t, q.node), "the holder's key")
+	})
+}
+
+// stuckNode has no read index, and lets one write pass. The next one waits for its context.
+type stuckNode struct {
+	*gatewaytest.Node
+	writes atomic.Int64
+	stuck  chan context.Context
+}
+
+func (*stuckNode) ReadIndex(context.Context) error { return rpctypes.ErrGRPCTimeout }
+
+func (n *stuckNode) Propose(ctx context.Context, r mvcc.Record) (mvcc.Result, *mvcc.Values, error) {
+	if n.writes.Add(1) > 1 {
+		n.stuck <- ctx
+		<-ctx.Done()
+	}
+	return n.Node.Propose(ctx, r)
+}
+
+func TestEndOfAStopInterruptsTheDeletionOfAWaiter(t *testing.T) {
+	node := &stuckNode{Node: newNode(t, gatewaytest.Options{}), stuck: make(chan context.Context, 1)}
+	for _, r := range []mvcc.Message{putKey("queue/1"), &pb.LeaseGrantRequest{ID: 2, TTL: 600}} {
+		must.Get(propose(t.Context(), node.Node, mvcc.NewRecord(r)))(t)
+	}
+	s := startInside(t, node, gateway.Options{})
+	conn := s.dial(t)
+	go func() { _ = acquirers["lock"](t.Context(), conn, 2) }()
+	deletion := <-node.stuck
+	expired, cancel := context.WithCancel(t.Context())
+	cancel()
+	s.Stop(expired)
+	wait.Until(t, "the deletion ends", func() bool { return deletion.Err() != nil })
 }
 
 func TestWaiterWithoutItsKeyGetsNothing(t *testing.T) {

@@ -1,6 +1,8 @@
 package gateway_test
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"zebu/mvcc"
+	"zebu/server/gateway"
 	"zebu/test/harness/must"
 )
 
@@ -147,16 +150,133 @@ func TestStreamEndsWithItsLogin(t *testing.T) {
 		assert.Equal(s.t, codes.Unavailable, status.Code(err))
 		assert.ErrorContains(s.t, err, "log in again")
 	}
-	withRig(t, func(g *rig) {
-		s := g.watchAsGuest()
-		g.asRoot(&pb.AuthUserChangePasswordRequest{Name: "guest", Password: "new"}, putKey("a"))
-		expectEnd(s)
-	})
+	for _, then := range [][]mvcc.Message{nil, {putKey("a")}} {
+		withRig(t, func(g *rig) {
+			s := g.watchAsGuest()
+			g.asRoot(&pb.AuthUserChangePasswordRequest{Name: "guest", Password: "new"})
+			g.asRoot(then...)
+			expectEnd(s)
+		})
+	}
 	withRig(t, func(g *rig) {
 		g.asRoot(&pb.AuthDisableRequest{})
 		g.guest = ""
 		s := g.watchAsGuest()
 		g.asRoot(&pb.AuthEnableRequest{}, putKey("a"))
 		expectEnd(s)
+	})
+}
+
+// observedUsers lets a test see and interrupt what a stream does with the users.
+type observedUsers struct {
+	gateway.Authenticator
+	certificate  string // the user of all calls
+	beforeCreate atomic.Pointer[func()]
+	permits      atomic.Int64
+	followers    atomic.Int64 // the functions that wait for the next change
+}
+
+func (g *rig) observeUsers(certificate string) *observedUsers {
+	u := &observedUsers{Authenticator: g.users, certificate: certificate}
+	g.users = u
+	g.serve()
+	return u
+}
+
+func (u *observedUsers) Identify(ctx context.Context) (string, uint64, error) {
+	if revision, _ := u.Revision(); revision != 0 && u.certificate != "" {
+		return u.certificate, revision, nil
+	}
+	return u.Authenticator.Identify(ctx)
+}
+
+func (u *observedUsers) Permit(s *mvcc.Store, user string, revision uint64, r mvcc.Message) error {
+	u.permits.Add(1)
+	return u.Authenticator.Permit(s, user, revision, r)
+}
+
+// PasswordID is first called when the first watch of a stream has been permitted.
+func (u *observedUsers) PasswordID(user string) string {
+	if f := u.beforeCreate.Swap(nil); f != nil {
+		(*f)()
+	}
+	return u.Authenticator.PasswordID(user)
+}
+
+func (u *observedUsers) Revision() (uint64, context.Context) {
+	revision, current := u.Authenticator.Revision()
+	return revision, followedContext{current, &u.followers}
+}
+
+// followedContext counts the functions of [context.AfterFunc] that have not been stopped.
+type followedContext struct {
+	context.Context
+	count *atomic.Int64
+}
+
+func (followedContext) Value(any) any { return nil } // or package context would bypass AfterFunc
+
+func (c followedContext) AfterFunc(f func()) func() bool {
+	c.count.Add(1)
+	stop := context.AfterFunc(c.Context, f)
+	return func() bool { c.count.Add(-1); return stop() }
+}
+
+// watchAfter requests a watch as guest, and calls f between its permission check and its creation.
+func (g *rig) watchAfter(f func()) guestStream {
+	g.asRoot(&pb.AuthRoleAddRequest{Name: "k"}, grantRead("k", "k"),
+		&pb.AuthUserGrantRoleRequest{User: "guest", Role: "k"})
+	g.observeUsers("guest").beforeCreate.Store(&f)
+	s := guestStream{must.Get(pb.NewWatchClient(g.conn).Watch(g.t.Context()))(g.t), g.t}
+	require.NoError(g.t, s.Send(watchK))
+	return s
+}
+
+// Clients match the responses with Created to their requests, so none may be missing.
+func TestWatchDeniedDuringItsCreationIsCreatedFirst(t *testing.T) {
+	withRig(t, func(g *rig) {
+		s := g.watchAfter(func() { g.asRoot(&pb.AuthRoleDeleteRequest{Role: "k"}) })
+		assert.True(g.t, must.Get(s.Recv())(g.t).Created)
+		s.expectDenial()
+	})
+}
+
+// After "no leader", etcd's Go client would not resume its watches at another server.
+func TestWatchThatCannotBeCheckedMovesToAnotherServer(t *testing.T) {
+	withRig(t, func(g *rig) {
+		_, err := g.watchAfter(func() { g.node.SetLost(true) }).Recv()
+		assert.ErrorIs(g.t, err, errNotJoined)
+	})
+}
+
+func TestWatchWithACertificateOutlastsEnablingUsers(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.observeUsers("guest")
+		g.asRoot(&pb.AuthDisableRequest{})
+		s := g.watchAsGuest()
+		g.asRoot(&pb.AuthEnableRequest{}, putKey("a"))
+		s.expectEvent("a")
+	})
+}
+
+func TestEndedWatchesAndStreamsAreForgotten(t *testing.T) {
+	withRig(t, func(g *rig) {
+		u := g.observeUsers("root")
+		ctx, cancel := context.WithCancel(g.t.Context())
+		defer cancel()
+		s := guestStream{must.Get(pb.NewWatchClient(g.conn).Watch(ctx))(g.t), g.t}
+		id := s.create(&pb.WatchCreateRequest{Key: []byte("a")}).WatchId
+		end := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}
+		require.NoError(g.t, s.Send(&pb.WatchRequest{RequestUnion: end}))
+		require.True(g.t, must.Get(s.Recv())(g.t).Canceled)
+		u.permits.Store(0)
+		g.asRoot(&pb.AuthRoleAddRequest{Name: "other"})
+		synctest.Wait()
+		assert.Zero(g.t, u.permits.Load(), "checks of the cancelled watch")
+
+		u.followers.Store(1)
+		cancel()
+		synctest.Wait()
+		assert.Zero(g.t, u.followers.Load(), "streams that wait for a change")
 	})
 }
