@@ -51,6 +51,7 @@ var (
 type etcdNode struct {
 	*server.Server
 	watchedOldValues atomic.Bool
+	cancelsWatches   atomic.Bool
 	afterNextWrite   atomic.Pointer[func()]
 }
 
@@ -74,6 +75,9 @@ type etcdWatches struct {
 func (w etcdWatches) Create(r *pb.WatchCreateRequest) {
 	w.node.watchedOldValues.CompareAndSwap(false, r.PrevKv)
 	w.Watches.Create(r)
+	if w.node.cancelsWatches.Load() {
+		w.Cancel(r.WatchId)
+	}
 }
 
 func start(t *testing.T, adjust ...func(*Options)) *fixture {

@@ -16,6 +16,7 @@ import (
 	"zebu/internal/client"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/test/harness/level"
 	"zebu/test/harness/must"
 	"zebu/test/harness/wait"
 )
@@ -39,6 +40,7 @@ func TestLongLists(t *testing.T) {
 			for _, e := range p.Items {
 				got, in["after"] = append(got, e.Path), e.Path
 			}
+			assert.LessOrEqual(t, len(p.Items), pageSize, name)
 			more = p.More && len(p.Items) == pageSize
 		}
 		if !slices.Equal(got, want) {
@@ -59,6 +61,21 @@ func TestLongLists(t *testing.T) {
 			t.Errorf("%s returns %v, want %v", in, got, want)
 		}
 	}
+}
+
+func TestShortList(t *testing.T) {
+	f := start(t)
+	for _, path := range strings.Fields("/l /l/2 /l/10 /l/1") {
+		f.create(path, "")
+	}
+	for after, want := range map[string][]znodeEntry{
+		"":     {{Path: "/l/1"}, {Path: "/l/2"}, {Path: "/l/10"}},
+		"/l/2": {{Path: "/l/10"}},
+	} {
+		in := object{"path": "/l", "after": after}
+		assert.Equal(t, want, get[page[znodeEntry]](f, asGuest, "znode/list", in).Items)
+	}
+	f.want(asGuest, "znode/list", object{"path": "/missing"}, 404)
 }
 
 func TestEditZnodes(t *testing.T) {
@@ -116,7 +133,12 @@ func TestSessions(t *testing.T) {
 	}
 	f.want(nil, "sessions", object{"text": "127.0.0.1"}, 200, id, `"ephemerals":1`)
 	f.want(nil, "sessions", object{"text": "other"}, 200, "!"+id)
-	f.want(nil, "session", object{"id": id}, 200, `["/lock"]`, `"data"`, "!children")
+	f.want(nil, "sessions", object{"text": id}, 200, id)
+	address := get[page[sessionEntry]](f, nil, "sessions", object{"text": id}).Items[0].Client
+	f.want(nil, "sessions", object{"text": address}, 200, id)
+	f.want(nil, "sessions", object{"text": address[1:]}, 200, "!"+id)
+	f.want(nil, "session", object{"id": id}, 200, `["/lock"]`, `"data"`, "!children", `"open":true`)
+	f.want(nil, "session", object{"id": "0x1"}, 200, `"open":false`)
 	f.want(asGuest, "session", object{"id": id}, 200, "children", "!/private")
 	f.want(asOwner, "session", object{"id": id}, 200, "/private")
 	f.want(nil, "session", object{"id": "x"}, 400)
@@ -163,6 +185,46 @@ func TestChangesOmitNamesBelowProtectedZnodes(t *testing.T) {
 	}
 	require.NoError(t, f.zk.Multi(t.Context(), ops))
 	f.wantChanges(stream, "deleted /open/a", "deleted /open")
+}
+
+// Each multi has removed its znodes before the console sees its first event.
+func TestChangesRememberWhichParentsWereReadable(t *testing.T) {
+	level.NeedAll(t) // it waits for five batches of changes
+	f := start(t)
+	paths := strings.Fields("/p /p/a /q /q/a /closed /reused")
+	var past []string
+	for _, path := range paths {
+		f.create(path, "")
+		past = append(past, "created "+path)
+	}
+	body := f.post(asGuest, "znode/changes", nil).Body
+	defer body.Close()
+	stream := json.NewDecoder(body)
+	f.wantChanges(stream, past...)
+	create := func(path string, acl []proto.ACL) client.Op {
+		return client.Op{Op: proto.OpCreate, Path: path, ACL: acl}
+	}
+	multi := func(deleted string, ops ...client.Op) {
+		for path := range strings.FieldsSeq(deleted) {
+			ops = append(ops, client.Op{Op: proto.OpDelete, Path: path, Version: -1})
+		}
+		require.NoError(t, f.zk.Multi(t.Context(), ops))
+	}
+	open := client.OpenACL()
+	multi("/p/a /p /q/a /q /new/a /new", create("/new", open), create("/new/a", open))
+	f.wantChanges(stream, "created /new", "created /new/a",
+		"deleted /p/a", "deleted /p", "deleted /q/a", "deleted /q", "deleted /new/a", "deleted /new")
+
+	f.create("/closed/a", "")
+	f.create("/reused/a", "")
+	f.wantChanges(stream, "created /closed/a", "created /reused/a")
+	multi("/reused/a /reused")
+	f.wantChanges(stream, "deleted /reused/a", "deleted /reused")
+	must.Get(f.zk.SetACL(t.Context(), "/closed", creatorACL, -1))(t)
+	f.create("/closed/secret", "")
+	multi("/reused/secret /reused", create("/reused", creatorACL), create("/reused/secret", open))
+	f.create("/end", "")
+	f.wantChanges(stream, "created /end")
 }
 
 func TestChanges(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -79,7 +80,7 @@ func TestRestoreNeedsTheRightsOfItsWrites(t *testing.T) {
 		result[historyAnswer](f, asOwner, "znode/history", earlier).describe())
 
 	in := object{"root": d.Root, "zxid": d.Before, "preview": true}
-	f.want(asOwner, "znode/restore", in, 200, `"created":2`)
+	f.want(asOwner, "znode/restore", in, 200, `"created":2`, `"text":"create"`)
 	in["preview"] = false
 	f.want(asGuest, "znode/restore", in, 200, "do not allow you to restore 2 znodes", "!created")
 	f.want(asOwner, "znode/restore", in, 200, `"created":2`)
@@ -96,6 +97,41 @@ func TestRestoreNeedsTheRightsOfItsWrites(t *testing.T) {
 	} {
 		f.want(asOwner, "znode/restore", object{"root": d.Root, "zxid": zxid}, 200, text)
 	}
+}
+
+func TestRestoreIsCheckedWithTodaysACLs(t *testing.T) {
+	for name, c := range map[string]struct {
+		path    string
+		missing int32
+	}{
+		"to create a child": {"/app/b", proto.PermCreate},
+		"to compare data":   {"/app/c", proto.PermRead},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t)
+			for _, path := range strings.Fields("/app /app/a /app/b /app/b/x /app/c") {
+				f.create(path, "")
+			}
+			last := must.Get(f.zk.Exists(t.Context(), "/app/c", false))(t).Czxid
+			f.delete("/app/a", "/app/b/x")
+			acl := []proto.ACL{{Perms: proto.PermAll &^ c.missing, ID: anyone}}
+			must.Get(f.zk.SetACL(t.Context(), c.path, acl, -1))(t)
+			in := object{"root": []byte("/app"), "zxid": last.String()}
+			f.want(asGuest, "znode/restore", in, 200, "Nothing was written")
+			f.want(asOwner, "znode/get", object{"path": "/app/a"}, 404)
+		})
+	}
+}
+
+func TestRestoreOfACounterNeedsPermissionToDelete(t *testing.T) {
+	f := start(t)
+	f.create("/q", "", append(creatorACL, proto.ACL{Perms: proto.PermAll &^ proto.PermDelete, ID: anyone})...)
+	f.create("/q/item-0000000000", "")
+	f.delete("/q/item-0000000000")
+	drained := must.Get(f.zk.Exists(t.Context(), "/q", false))(t).Pzxid
+	f.delete("/q")
+	in := object{"root": []byte("/q"), "zxid": drained.String()}
+	f.want(asGuest, "znode/restore", in, 200, "Nothing was written")
 }
 
 func TestHistoryOfKeysNeedsRoot(t *testing.T) {

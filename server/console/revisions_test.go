@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -16,12 +17,14 @@ import (
 	"zebu/internal/security/audit"
 	"zebu/proto"
 	"zebu/server/httpaccess"
+	"zebu/test/harness/level"
 	"zebu/test/harness/must"
 )
 
 func withAuditFile(t *testing.T) func(*Options) {
 	return func(o *Options) {
 		o.Config.Audit, o.Config.AuditFile.Path = true, filepath.Join(t.TempDir(), "audit.log")
+		o.Config.AuditFile.Keep = 1
 	}
 }
 
@@ -85,6 +88,8 @@ func TestUndoUsesTheKeySpace(t *testing.T) {
 		"8..10":  "A compaction has removed",
 		"9..10":  "A compaction has removed",
 		"10..99": "Expected past revisions",
+		"0..10":  "Expected past revisions",
+		"10..9":  "Expected past revisions",
 		"x":      "Expected past revisions",
 		"10..10": `"created":1`,
 	} {
@@ -94,6 +99,48 @@ func TestUndoUsesTheKeySpace(t *testing.T) {
 	keys := get[keyList](f, asOwner, "etcd/list", nil).Items
 	assert.Equal(t, "[s/a s/b t/b]", fmt.Sprintf("%s", keys))
 	assert.False(t, f.node.watchedOldValues.Load(), "one revision can delete gigabytes")
+}
+
+func TestUndoIsLimitedToItsRevisions(t *testing.T) {
+	f := start(t)
+	f.put("/k/a", "")
+	f.put("/k/b", "")
+	f.deleteKeys("/k/a") // revision 4
+	f.put("other", "")
+	f.deleteKeys("/k/b")
+	f.purgeLogs()
+	history := func(in object) []string {
+		return result[historyAnswer](f, asOwner, "etcd/history", in).Revisions.describe()
+	}
+	assert.Equal(t, []string{"4..4 /k/a 1", "6..6 /k/b 1"}, history(named("")))
+	assert.Equal(t, []string{"4..4 /k/a 1"}, history(object{"untilRevision": "5"}))
+
+	f.create("/k", "", creatorACL...) // its ACL does not concern the keys
+	undo := object{"root": []byte("/k/*"), "revisions": "4..4"}
+	f.want(asGuest, "etcd/restore", undo, 200, `"created":1`)
+	f.want(asOwner, "etcd/get", object{"key": []byte("/k/b")}, 404)
+
+	f.node.cancelsWatches.Store(true)
+	undo["revisions"] = "6..7"
+	f.want(asOwner, "etcd/restore", undo, 200, "The watch was closed", "!created")
+	f.node.cancelsWatches.Store(false)
+
+	must.Get(pb.NewKVClient(f.Etcd).Compact(t.Context(), &pb.CompactionRequest{Revision: 7}))(t)
+	assert.Empty(t, history(named("")), "after a compaction of all revisions")
+}
+
+func TestUndoOfRevisionsLimitsItsMemory(t *testing.T) {
+	level.NeedAll(t)
+	f := start(t)
+	const size = 1_000_000
+	const n = maxStateBytes/size + 1
+	for i := range n {
+		key := fmt.Sprint("k", i, strings.Repeat("x", size))
+		f.put(key, "")
+		must.Get(pb.NewKVClient(f.Etcd).DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte(key)}))(t)
+	}
+	undo := object{"root": []byte("k*"), "revisions": fmt.Sprint("2..", 2*n+1), "preview": true}
+	f.want(asOwner, "etcd/restore", undo, 200, "too much server memory")
 }
 
 func TestKeySpaceIsReadWithTheUsersToken(t *testing.T) {

@@ -2,12 +2,20 @@ package console
 
 import (
 	"crypto/sha1"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/base64"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 func TestSignInSaysWhatAPasswordOpens(t *testing.T) {
@@ -36,4 +44,25 @@ func TestSignInSaysWhatAPasswordOpens(t *testing.T) {
 		h := headers{"Authorization": "digest64 " + base64.StdEncoding.EncodeToString([]byte(secret))}
 		f.want(h, "signin", nil, 200, `"role":"`+role+`"`)
 	}
+}
+
+// The owner is named in an ACL, and has the certificate of a viewer.
+func TestSignInNamesTheRoleOfTheChosenCredentials(t *testing.T) {
+	f := start(t, func(o *Options) { o.Config.Admin.Viewers = []string{"x509:CN=oncall"} })
+	f.create("/mine", "", creatorACL...)
+	signIn := func(authorization string) string {
+		subject := must.Get(asn1.Marshal(pkix.Name{CommonName: "oncall"}.ToRDNSequence()))(t)
+		r := httptest.NewRequest("POST", "http://localhost/api/signin", strings.NewReader("{}"))
+		r.Header.Set("Authorization", authorization)
+		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{RawSubject: subject}}}
+		w := httptest.NewRecorder()
+		New(f.Options).ServeHTTP(w, r)
+		return w.Body.String()
+	}
+	owner := asOwner["Authorization"]
+	assert.JSONEq(t, `{"role":"viewer","subject":"CN=oncall"}`, signIn("x509"))
+	assert.JSONEq(t, `{"role":""}`, signIn("digest owner:wrong"))
+	assert.JSONEq(t, `{"role":"user"}`, signIn(owner))
+	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
+	assert.JSONEq(t, `{"role":"administrator"}`, signIn(owner))
 }
