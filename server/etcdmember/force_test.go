@@ -20,6 +20,7 @@ import (
 	"zebu/test/harness/freeport"
 	"zebu/test/harness/level"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 	"zebu/transport/peerport"
 )
 
@@ -140,4 +141,28 @@ func TestForceNamesARunningMemberWithLaterWrites(t *testing.T) {
 	observed.log = zap.New(core)
 	assert.Equal(t, 1, members(must.Get(observed.open("--force-new-cluster"))(t)))
 	assert.Equal(t, 1, logs.FilterMessageSnippet("has a higher zxid").Len())
+}
+
+func TestOnlyTheSameMemberOfTheSameClusterIsTheOriginal(t *testing.T) {
+	for name, c := range map[string]struct {
+		self       proto.ServerID
+		clusterGap uint64
+		want       bool
+	}{
+		"the original":    {self: 1, want: true},
+		"another member":  {self: 2},
+		"another cluster": {self: 1, clusterGap: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m := must.Get(s.open(s.all()))(t)
+			m.Config.Quorum.Config, m.Config.Quorum.ServerID = *s.config(1, 2, 3), 1
+			s.serve(0, m.ClusterID()+c.clusterGap, nil, peerport.State{Members: s.config(1, 2, 3), Self: c.self})
+			if c.want { // its timeout is short
+				wait.Until(t, "the original responds", func() bool { return m.originalRuns(t.Context()) })
+			} else {
+				assert.False(t, m.originalRuns(t.Context()))
+			}
+		})
+	}
 }

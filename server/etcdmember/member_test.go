@@ -130,6 +130,14 @@ func TestOnlyTheFirstStartReadsTheInitialFlags(t *testing.T) {
 	}
 }
 
+// The members would each have another origin, and never form a cluster.
+func TestOnlyASingleMemberBeginsWithAHistory(t *testing.T) {
+	s := newSite(t)
+	assert.NoDirExists(t, must.Get(s.open(s.all()))(t).path("version-2"))
+	s.remove("zebu")
+	assert.DirExists(t, must.Get(s.open())(t).path("version-2"))
+}
+
 func TestJoin(t *testing.T) {
 	s := newSite(t)
 	const existing = "--initial-cluster-state=existing"

@@ -72,3 +72,51 @@ func TestAskOthersUsesTheCertificatesOfTheLastStart(t *testing.T) {
 	_, err = AskOthers(t.Context(), s.dir)
 	assert.ErrorContains(t, err, "start this one once")
 }
+
+// m2 serves. A rejoin wipes m1, so m3 must serve too.
+func TestRejoinNeedsAServingQuorumOfItsOwnCluster(t *testing.T) {
+	for name, c := range map[string]struct {
+		hasLeader  bool
+		clusterGap uint64
+		serving    []proto.ServerID
+	}{
+		"a quorum":        {true, 0, []proto.ServerID{2, 3}},
+		"no leader":       {false, 0, []proto.ServerID{2}},
+		"another cluster": {true, 1, []proto.ServerID{2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			id, newer := must.Get(s.open(s.all()))(t).ClusterID(), s.config(1, 2, 3)
+			newer.Version++
+			s.serve(1, id, nil, peerport.State{Members: s.config(1, 2, 3), Self: 2, HasLeader: true})
+			s.serve(2, id+c.clusterGap, nil, peerport.State{Members: newer, Self: 3, HasLeader: c.hasLeader})
+			r := must.Get(OpenRejoining(s.dir, nil))(t)
+			err := r.Find(t.Context(), nil)
+			assert.Equal(t, c.serving, r.Cluster.Serving.IDs())
+			assert.Equal(t, len(c.serving) == 2, err == nil, err)
+
+			r = must.Get(OpenRejoining(s.dir, nil))(t)
+			_ = r.Find(t.Context(), s.urls[1:2])
+			assert.Equal(t, c.serving, r.Cluster.Serving.IDs(), "with the URL of m2")
+		})
+	}
+}
+
+// The advice is to move the data away.
+func TestJoinIsAdvisedOnlyIfALeaderListsTheMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		listedAs        proto.ServerID
+		hasLeader, want bool
+	}{
+		"serving":    {1, true, true},
+		"no leader":  {1, false, false},
+		"not listed": {0, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m := must.Get(s.open(s.all()))(t)
+			s.serve(1, 77, nil, peerport.State{Members: s.config(c.listedAs, 2, 3), Self: 2, HasLeader: c.hasLeader})
+			assert.Equal(t, c.want, m.joinAdvice(t.Context(), nil) != "")
+		})
+	}
+}

@@ -8,11 +8,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/internal/monitor/memberinfo"
+	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/storage/etcddir"
+	"zebu/storage/etcddir/etcddirtest"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 	"zebu/transport/peerport"
 )
 
@@ -28,6 +32,7 @@ func TestSecondRestoreIsNoticedButACopyIsNot(t *testing.T) {
 	restore(100)
 	m.recordStart()
 	assert.NoError(t, m.checkEtcdData(same), "unchanged")
+	assert.Error(t, m.checkEtcdData(&etcddir.Dir{Fingerprint: "other"}), "other data with the same time")
 	s.remove("member")
 	assert.NoError(t, m.checkEtcdData(nil), "moved away")
 	m.recordStart()
@@ -108,4 +113,82 @@ func TestMemberThatAnotherClusterListsDoesNotStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// m2 has been restored into another cluster, which has no leader yet.
+func TestRestoredPeerCountsOnlyIfTheMemberMayJoinIt(t *testing.T) {
+	type situation struct {
+		existing, migrated, tombstone bool // of m1
+		leader                        bool // of m3
+		refused                       bool
+	}
+	for name, c := range map[string]situation{
+		"an ordinary restart":    {},
+		"told to join":           {existing: true, refused: true},
+		"cleared":                {migrated: true, refused: true},
+		"retired":                {migrated: true, tombstone: true},
+		"its own cluster serves": {existing: true, leader: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			m := must.Get(s.open(s.all()))(t)
+			m.flags.Existing = c.existing
+			if c.migrated {
+				m.state.Etcd = "imported"
+			}
+			if c.tombstone {
+				require.NoError(t, writeTombstone(m.memberPath(), ""))
+			}
+			own, restored := m.Config.Quorum.Config, s.config(1, 2, 3)
+			restored.Version = 0
+			s.serve(1, m.ClusterID()+1, nil, peerport.State{
+				Members: restored,
+				Self:    2,
+				Remains: func() *memberinfo.RecoveryReport { return &memberinfo.RecoveryReport{Origin: 5} },
+			})
+			s.serve(2, m.ClusterID(), nil, peerport.State{Members: &own, Self: 3, HasLeader: c.leader})
+			wait.Until(t, "the expected result", func() bool { // the peers have only a second to respond
+				return c.refused == (m.checkOtherCluster(t.Context()) != nil)
+			})
+		})
+	}
+}
+
+func TestStartsAfterARetirement(t *testing.T) {
+	s := newSite(t)
+	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
+	m := must.Get(s.open())(t)
+	assert.False(t, m.Config.Log.AutoCreateDB, "it would start empty after a loss of its files")
+	m.state.Etcd = ""
+	assert.NoError(t, m.checkEtcdData(nil), "after a wipe and a join")
+
+	s.remove("member")
+	away := filepath.Join(t.TempDir(), "away")
+	require.NoError(t, os.Rename(s.dir, away))
+	m.state.Etcd = "imported"
+	m.keepEtcdOut(nil)
+	require.NoError(t, os.Rename(away, s.dir))
+	require.NotNil(t, m.Retirement, "after a failure at startup")
+	assert.True(t, m.Retirement.BeforeLog(mvcc.NewRecord(&pb.AlarmRequest{})) && s.isRetired())
+}
+
+// Its keys are empty until a leader has sent them.
+func TestUnsyncedMemberCanStillReturnToEtcd(t *testing.T) {
+	s := newSite(t)
+	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+	assert.False(t, r.Observe(must.Get(mvcc.Open(&mvcc.Memory{}, mvcc.Options{}))(t)) || s.isRetired())
+}
+
+func TestLaterAlarmDoesNotRestoreTheFence(t *testing.T) {
+	s := newSite(t)
+	r := s.migrateAlone(etcddirtest.Dir{IsFenced: true}).Retirement
+	s.withKeys(func(keys *mvcc.Store) { require.False(t, r.Observe(keys)) })
+	for _, request := range []mvcc.Message{
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE},
+		&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE},
+		&pb.DeleteRangeRequest{},
+	} {
+		r.BeforeLog(mvcc.NewRecord(request))
+	}
+	assert.True(t, s.isRetired())
 }
