@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -15,7 +17,16 @@ import (
 	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/security/certs"
 	"zebu/internal/security/certs/ca"
+	"zebu/mvcc"
+	"zebu/proto"
+	"zebu/replica"
 	"zebu/server/httpaccess"
+	"zebu/server/internal/clients"
+	"zebu/server/internal/env"
+	"zebu/server/internal/health"
+	"zebu/server/internal/keyspace"
+	"zebu/server/internal/state"
+	"zebu/storage/replicastore"
 	"zebu/test/harness/certstest"
 	"zebu/test/harness/must"
 )
@@ -108,4 +119,59 @@ func TestPasswordOfAnEtcdUser(t *testing.T) {
 	assert.Same(t, remembered, in.matched.Load(), "bcrypt has run again")
 	user.Options.NoPassword = true
 	assert.False(t, in.passwordMatches(right, user))
+}
+
+// newInspector returns that of an empty server without open ports. Its keys cannot be read.
+func newInspector(t *testing.T) *Inspector {
+	c := conf.Default()
+	c.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	e := env.New(c, nil)
+	in := &Inspector{
+		Config:   c,
+		State:    state.New(replica.New(replica.Options{})),
+		Progress: health.NewProgress(e, time.Second),
+		Security: must.Get(clients.LoadSecurity(c, e.Log))(t),
+		Members:  oneMember{Announced: true},
+	}
+	in.Clients = clients.New(clients.Options{Env: e, State: in.State})
+	keys := replicastore.BadgerKeys(t.TempDir(), mvcc.Options{}, e.Log)
+	in.Keys = keyspace.New(e, in.State, keys, &replicastore.Recovered{})
+	return in
+}
+
+func TestEtcdUsersConcernAdministrationOnlyWithoutZooKeeper(t *testing.T) {
+	in := newInspector(t)
+	for _, onlyEtcd := range []bool{false, true} {
+		in.Config.Etcd.Member = onlyEtcd
+		var f httpaccess.Facts
+		assert.NoError(t, in.inspect(t.Context(), httpaccess.Administration, &httpaccess.Visit{}, &f))
+		assert.Equal(t, onlyEtcd, f.OnlyEtcd)
+		assert.Equal(t, onlyEtcd, f.EtcdUsers)
+	}
+}
+
+func TestCallerAtTheSocketIsSuperInACLs(t *testing.T) {
+	v, f := &httpaccess.Visit{}, &httpaccess.Facts{AtSocket: true}
+	assert.NoError(t, newInspector(t).inspect(t.Context(), httpaccess.Znodes, v, f))
+	assert.Equal(t, []proto.ID{super}, v.IDs)
+}
+
+func TestSuperCanDiagnoseAServerThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := newInspector(t)
+		in.Config.Etcd.Member = true
+		in.State.Lock()
+		for _, need := range []httpaccess.Need{httpaccess.Diagnostics, httpaccess.Clients} {
+			for password, want := range map[string]httpaccess.AuthLevel{
+				"super:test":  httpaccess.Super,
+				"super:wrong": httpaccess.NoPermission,
+			} {
+				var f httpaccess.Facts
+				v := &httpaccess.Visit{Scheme: "digest", Data: password}
+				assert.NoError(t, in.inspect(t.Context(), need, v, &f))
+				assert.Equal(t, want, f.AuthLevel, password)
+				assert.True(t, f.EtcdUsers, "users that cannot be read count as enabled")
+			}
+		}
+	})
 }
