@@ -12,6 +12,7 @@ import (
 
 	"zebu/conf"
 	"zebu/test/harness/need"
+	"zebu/test/harness/zoocfg"
 )
 
 func TestWarnsOfWordsThatBypassACLs(t *testing.T) {
@@ -48,4 +49,23 @@ func TestJavaEnvIsNoErrorForOtherMachine(t *testing.T) {
 	})
 	require.Len(t, r.Config.StartErrors(), 2)
 	assert.NoError(t, r.Err())
+}
+
+func TestMissingPasswordOfSuperIsAWarning(t *testing.T) {
+	const warning, note = "is not set, but the", "a note"
+	const digest = "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	for settings, want := range map[string]string{
+		"":     warning,
+		digest: note,
+		"X509AuthenticationProvider.superUser=CN=admin": note,
+		"zebu.admin.superOnly=false":                    note,
+		"zebu.admin.anonymous=allow":                    "",
+		"admin.enableServer=false":                      "",
+	} {
+		file := zoocfg.WriteSettings(t, "clientPort=0 admin.serverAddress=127.0.0.1 admin.serverPort=0 "+settings)
+		for _, r := range []*Result{Check(conf.Options{File: file}), CheckForOtherMachine(conf.Options{File: file})} {
+			assert.Equal(t, want == warning, strings.Contains(fmt.Sprint(r.Config.Warnings()), warning), settings)
+			assert.Equal(t, want == note, AdminPasswordNote(r.Config) != "", settings)
+		}
+	}
 }
