@@ -206,6 +206,16 @@ func TestStallDuringACallFailsIt(t *testing.T) {
 	})
 }
 
+func TestStallDoesNotSkipTheQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &seizingNode{Node: newNode(t, gatewaytest.Options{})}
+		conn := startInside(t, node, gateway.Options{RequestTimeout: rigTimeout}).dial(t)
+		node.reads.Store(0)
+		_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+		require.ErrorContains(t, err, "timed out")
+	})
+}
+
 // An operator who defragments after a physical compaction expects that its space is free.
 func TestPhysicalCompactionWaitsForTheDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

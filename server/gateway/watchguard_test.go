@@ -249,6 +249,16 @@ func TestWatchThatCannotBeCheckedMovesToAnotherServer(t *testing.T) {
 	})
 }
 
+func TestCheckOfAWatchOutlastsAStall(t *testing.T) {
+	withRig(t, func(g *rig) {
+		stall := conditions["stalled with the state locked"].set
+		s := g.watchAfter(func() { stall(g, true) })
+		time.Sleep(5 * rigTimeout)
+		stall(g, false)
+		assert.True(g.t, must.Get(s.Recv())(g.t).Created)
+	})
+}
+
 func TestWatchWithACertificateOutlastsEnablingUsers(t *testing.T) {
 	withRig(t, func(g *rig) {
 		g.observeUsers("guest")
