@@ -57,10 +57,12 @@ func TestMissingPasswordOfSuperIsAWarning(t *testing.T) {
 	for settings, want := range map[string]string{
 		"":     warning,
 		digest: note,
-		"X509AuthenticationProvider.superUser=CN=admin": note,
-		"zebu.admin.superOnly=false":                    note,
-		"zebu.admin.anonymous=allow":                    "",
-		"admin.enableServer=false":                      "",
+		"X509AuthenticationProvider.superUser=CN=admin":       note,
+		"zebu.admin.superOnly=false":                          note,
+		"zebu.admin.anonymous=allow":                          "",
+		"admin.enableServer=false":                            "",
+		"admin.enableServer=false " + digest:                  "",
+		"admin.enableServer=false zebu.admin.superOnly=false": "",
 	} {
 		file := zoocfg.WriteSettings(t, "clientPort=0 admin.serverAddress=127.0.0.1 admin.serverPort=0 "+settings)
 		for _, r := range []*Result{Check(conf.Options{File: file}), CheckForOtherMachine(conf.Options{File: file})} {

@@ -63,7 +63,7 @@ server.4=127.0.0.1:3:%d
 		assert.Regexp(t, `server\.3.*its certificate CN=member .*is for app; expected 127.0.0.1`, errs[0])
 	}
 	assert.Empty(t, check("ssl.quorum.hostnameVerification=false\n"))
-	assert.Empty(t, check("sslQuorum=false\n"))
+	assert.Empty(t, check("sslQuorum=false\nportUnification=true\n"))
 
 	warnings := func(more string) string {
 		file := zoocfg.WriteMember(t, dir, 1, text+more)
