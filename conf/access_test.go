@@ -40,3 +40,37 @@ func TestTextHasNoComments(t *testing.T) {
 	c := mustLoad(t, "# password=old\n"+base+"  ! older\r\ntickTime=77\n#last", Options{})
 	assert.Equal(t, base+"tickTime=77\n", c.Text)
 }
+
+func TestLoopbackAddresses(t *testing.T) {
+	for host, want := range map[string]bool{
+		"127.0.0.2": true, "::1%lo": true, "LocalHost.": true,
+		"": false, "0.0.0.0": false, "localhost.example": false,
+	} {
+		assert.Equal(t, want, Address(host, 2181).IsLoopback(), host)
+	}
+}
+
+func TestDiscoveryWarningDependsOnWhoReachesThePlainPort(t *testing.T) {
+	const common = "secureClientPort=2281 ssl.keyStore.location=/a ssl.trustStore.location=/a " +
+		"discovery.httpPort=8500 discovery.from.1=curator:/services "
+	for lines, warns := range map[string]bool{
+		"clientPortAddress=127.0.0.1 discovery.address=0.0.0.0":   true,
+		"clientPortAddress=127.0.0.1 discovery.address=127.0.0.1": false,
+		"discovery.address=0.0.0.0":                               false,
+	} {
+		c := mustLoad(t, base+strings.ReplaceAll(common+lines, " ", "\n"), Options{})
+		assert.Equal(t, warns, strings.Contains(warningOf(c, "discovery.httpPort"), "exposes"), lines)
+	}
+}
+
+func TestWhichValuesAreSecret(t *testing.T) {
+	for name, want := range map[string]bool{
+		viewersKey:                  true,
+		"zookeeper." + viewersKey:   true,
+		"ssl.keyStore.passwordPath": false,
+		"zebu.derivedPasswords":     false,
+		"etcd.authToken":            false,
+	} {
+		assert.Equal(t, want, isSecret(name), name)
+	}
+}

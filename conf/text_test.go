@@ -213,3 +213,36 @@ func TestLineAppendedToUTF16(t *testing.T) {
 		assert.Equal(t, "/srv/zk", mustLoad(t, text, Options{}).DataDir)
 	}
 }
+
+// A rollback needs a file that ZooKeeper can read.
+func TestValuesThatZooKeeperCannotParse(t *testing.T) {
+	for line, want := range map[string]string{
+		"maxClientCnxns=16":            "",
+		"maxClientCnxns=0x10":          "16",
+		"maxClientCnxns=16\\u200b":     "16",
+		"reconfigEnabled=false":        "",
+		"reconfigEnabled=false\\u200b": "false",
+		"cnxTimeout=0x100":             "256",
+		"dataLogDir=/a\\u200b":         "",
+		"snapCount=0x1000":             "",
+		"autopurge.purgeInterval=30m":  "30m",
+	} {
+		got := ""
+		for _, v := range mustLoad(t, base+line, Options{}).ExtendedValues() {
+			got += v.Value
+		}
+		assert.Equal(t, want, got, line)
+	}
+}
+
+func TestZerosThatACrashHasLeftAreIgnored(t *testing.T) {
+	for data, want := range map[string]string{
+		"a=1\x00\x00":              "a=1",
+		"\xff\xfea\x00\x00\x00":    "a",
+		"\xfe\xff\x01\x00\x00\x00": "\u0100",
+	} {
+		got, err := decodePadded([]byte(data))
+		assert.NoError(t, err, "%q", data)
+		assert.Equal(t, want, string(got))
+	}
+}

@@ -114,7 +114,8 @@ func TestZooKeeperMayLogTransactionsTwice(t *testing.T) {
 			log = proto.AppendInt64(log, int64(adler32.Checksum(txn)))
 			log = append(proto.AppendStr(log, string(txn)), proto.TxnEOR)
 		}
-		require.NoError(t, os.WriteFile(filepath.Join(opt.DataDir, versionDir, "log.1"), log, 0o600))
+		name := fmt.Sprintf("log.%x", int64(zxids[0]))
+		require.NoError(t, os.WriteFile(filepath.Join(opt.DataDir, versionDir, name), log, 0o600))
 		opt.TrustEmpty = true
 		s, _, _, _, err := tryRestore(t, opt) // it copies the log
 		require.NoError(t, s.Close())
@@ -129,6 +130,8 @@ func TestZooKeeperMayLogTransactionsTwice(t *testing.T) {
 	assert.Equal(t, []proto.Zxid{1, 2, 3, e2 + 1, e2 + 2}, got)
 	_, err = open(1, 2, e2+1, 3)
 	assert.ErrorContains(t, err, "0x3 does not follow")
+	_, err = open(e2+1, e2+2, e2)
+	assert.ErrorContains(t, err, "0x200000000 does not follow", "it precedes the log")
 }
 
 var (

@@ -12,6 +12,7 @@ import (
 
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 // corruptDisk returns a disk with ten transactions, of which the fifth is damaged. It also returns
@@ -147,4 +148,17 @@ func TestDivergenceKeepsAnEarlierReason(t *testing.T) {
 	require.NoError(t, s.SetIncomplete("a log is corrupt"))
 	require.NoError(t, s.SetDiverged())
 	require.EqualError(t, s.checkComplete(), "the history is incomplete: a log is corrupt")
+}
+
+// A purge removes the files that a truncation has left, but never those of a diverged history.
+func TestDivergenceKeepsTruncatedWrites(t *testing.T) {
+	opt := options("/data")
+	opt.FS = memDisk()
+	populate(t, opt, 10, 1)
+	s, _, _, _ := restore(t, opt)
+	require.NoError(t, s.Truncate(5))
+	require.NotEmpty(t, must.Get(s.replacedFiles())(t))
+	require.NoError(t,
+		errors.Join(s.SetDiverged(), s.BeginReplace(20), writeSnapshot(s, 20), s.EndReplace(20)))
+	assert.Empty(t, must.Get(s.replacedFiles())(t))
 }

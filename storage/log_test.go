@@ -362,3 +362,24 @@ func (b *Batch) Txns(yield func(z proto.Zxid, txn []byte) bool) {
 		}
 	}
 }
+
+// askingFile records the size of a preallocation, and takes no space.
+type askingFile struct {
+	vfs.File
+	size int64
+}
+
+func (f *askingFile) Preallocate(size int64) error {
+	f.size = size
+	return nil
+}
+
+func TestPreallocationLeavesSpaceForSnapshots(t *testing.T) {
+	opt, f := Options{PreallocBytes: 1 << 62}, &askingFile{}
+	l := Log{opt: &opt, dir: t.TempDir(), isOnDisk: true, f: f, appended: firstPrealloc}
+	if vfs.FreeBytes(l.dir) < 0 {
+		t.Skip("the free space is unknown")
+	}
+	require.NoError(t, l.extend(1))
+	assert.Less(t, f.size, opt.PreallocBytes/preallocShare)
+}

@@ -77,3 +77,10 @@ func TestRequestFromNewAddressCancelsTheDial(t *testing.T) {
 	require.ErrorIs(t, first.Err(), context.Canceled)
 	<-dials
 }
+
+// The peer port recognises another cluster by its id.
+func TestPeerPortDialsAHostWhoseNameIsDeleted(t *testing.T) {
+	var m Mesh
+	m.opts.DialContext = new(net.Dialer).DialContext
+	require.True(t, m.mayDialDeleted("peer.test"))
+}

@@ -201,6 +201,10 @@ func TestOwnLineWithWildcardAddress(t *testing.T) {
 	server.o.Members.Set(configWithHosts("0.0.0.0"), nil)
 	_, err = follow(t, l, newTestTLS(t, own, root).net(), 2)
 	assert.NoError(t, err, "a new member that shares the certificate")
+
+	server.o.Members.Set(configWithHosts("0.0.0.0", "zk2"), nil)
+	_, err = follow(t, l, newTestTLS(t, own, root).net(), 3)
+	assert.NoError(t, err, "also if other lines have names")
 }
 
 // The others know the new host by the name of the old one, until they are restarted.
@@ -290,4 +294,16 @@ func TestUnfinishedHandshakes(t *testing.T) {
 	all := server.log.All()
 	require.Len(t, all, 1)
 	assert.Contains(t, all[0].Message, "too many handshakes")
+}
+
+func TestEitherOwnCertificateFitsAServerWithoutALine(t *testing.T) {
+	t.Parallel()
+	root := certstest.Authority(t, "root")
+	accepts, dials := certstest.Member(t, root, "a"), certstest.Member(t, root, "b")
+	s := newTestTLS(t, accepts, root)
+	s.o.Dial = newTestTLS(t, dials, root).o.Dial
+	assert.NoError(t, s.checkNames(accepts.Cert, 9))
+	assert.NoError(t, s.checkNames(dials.Cert, 9))
+	s.o.Dial = nil
+	assert.Error(t, s.checkNames(dials.Cert, 9))
 }

@@ -39,9 +39,22 @@ func TestOperatorsPasswordStays(t *testing.T) {
 }
 
 func TestEmptyPasswordIsRefused(t *testing.T) {
+	for _, text := range []string{prefix, "\x00\x00\x00"} {
+		dir, a := t.TempDir(), conf.Default().Auth
+		require.NoError(t, os.WriteFile(dir+"/super.auth", []byte(text), 0o600))
+		_, err := Ensure(&a, dir)
+		assert.ErrorContains(t, err, "delete it")
+		assert.Empty(t, a.SuperDigest)
+	}
+}
+
+func TestFileThatACrashHasEmptiedIsReplaced(t *testing.T) {
 	dir, a := t.TempDir(), conf.Default().Auth
-	require.NoError(t, os.WriteFile(dir+"/super.auth", []byte(prefix), 0o600))
-	_, err := Ensure(&a, dir)
-	assert.ErrorContains(t, err, "delete it")
-	assert.Empty(t, a.SuperDigest)
+	require.NoError(t, os.WriteFile(dir+"/super.auth", nil, 0o600))
+	must.Get(Ensure(&a, dir))(t)
+	assert.NotEmpty(t, a.SuperDigest)
+}
+
+func TestNoPasswordWithoutDigestAuthentication(t *testing.T) {
+	assert.Empty(t, must.Get(Ensure(&conf.Auth{}, t.TempDir()))(t))
 }

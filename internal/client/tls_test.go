@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"maps"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"zebu/proto"
 	"zebu/server/servertest"
 	"zebu/test/harness/certstest"
+	"zebu/test/harness/must"
 	"zebu/test/harness/tooltest"
 )
 
@@ -155,5 +157,18 @@ func TestPasswordOfFlag(t *testing.T) {
 		properties["zookeeper.ssl.keyStore.location"] = location
 		_, err := client.TLSFiles{Cert: file.Key, Flags: "--"}.Load(properties)
 		assert.Equal(t, opens, err == nil, "keyStore.location=%s: %v", location, err)
+	}
+}
+
+// A server's trust store may have only the authority of its clients.
+func TestClientWithTheServersFilesTrustsItsCertificate(t *testing.T) {
+	servers, clients := certstest.Authority(t, "servers"), certstest.Authority(t, "clients")
+	own := certstest.Member(t, servers, "zk1")
+	store := certs.Store{Location: certstest.Dir(t, own, clients)}
+	settings := client.TLSFromServer(certs.Options{KeyStore: store, TrustStore: store}, true)
+	verify := must.Get(settings.Load())(t).Config("localhost").VerifyConnection
+	for _, server := range []*ca.Pair{own, certstest.Member(t, servers, "zk1")} {
+		err := verify(tls.ConnectionState{PeerCertificates: []*x509.Certificate{server.Cert}})
+		assert.Equal(t, server == own, err == nil, "%v", err)
 	}
 }

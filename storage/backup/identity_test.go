@@ -79,3 +79,8 @@ func TestBackupOfAnotherIDIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestIDIsNotCheckedIfNoServerCanBeSaved(t *testing.T) {
+	j := Job{dir: &Dir{}}
+	require.NoError(t, j.checkID([]serverPosition{{url: "looking"}}, &Backup{}))
+}

@@ -392,3 +392,24 @@ func TestSeenCoversTheBackupsAndTheServers(t *testing.T) {
 		assert.Equal(t, isValid, seen.Check(d) == nil, "%+v", seen)
 	}
 }
+
+// ZooKeeper as the first leader would delete them only from its own tree.
+func TestRestoreRemovesEphemeralNodesWithTheirSessions(t *testing.T) {
+	withoutBackend(t)
+	d := &Dir{Path: t.TempDir()}
+	b := addBackup(t, d, 1, 2)
+	hdr := proto.TxnHeader{ClientID: 2, Zxid: 3, Type: proto.OpCreate}
+	lock := proto.CreateTxn{Path: "/lock", Ephemeral: true, ParentCVersion: 1}
+	appendTxns(t, b, b.Last.Revision, lock.Append(hdr.Append(nil)))
+	for _, endSessions := range []bool{false, true} {
+		s := must.Get(d.Load(t.Context(), Target{}, noProgress))(t)
+		hasLock := false
+		must.Get(s.Restore(Seen{}, endSessions, false))(t).Nodes(
+			func(path string, _ []byte, _ int64, _ *proto.StatPersisted) bool {
+				hasLock = hasLock || path == lock.Path
+				return true
+			})
+		assert.Equal(t, !endSessions, hasLock)
+		require.NoError(t, s.Close())
+	}
+}

@@ -100,6 +100,7 @@ func TestTimeAtASnapshotOfAnotherClock(t *testing.T) {
 		{"the member is ahead, or lags", 504_000, 505_200, 504_900, 4},
 		{"the member is behind", 505_100, 504_800, 505_200, 1},
 		{"the clocks agree", 504_000, 505_200, 505_300, 2},
+		{"both are after the target", 505_100, 505_200, 504_900, 0},
 		{"a jump after the snapshot", 504_000, 900_000, 504_900, 0},
 		{"a jump before the snapshot", 505_100, 100_000, 505_200, 0},
 	} {
@@ -114,4 +115,16 @@ func TestTimeAtASnapshotOfAnotherClock(t *testing.T) {
 		assert.Equal(t, c.want, z, c.name)
 		assert.Empty(t, warning, c.name)
 	}
+}
+
+func TestSnapshotIsOverruledOnlyByTheNextState(t *testing.T) {
+	line := Timeline{Target: time.UnixMilli(505_000)}
+	line.Add(1, time.UnixMilli(504_000))
+	line.addSnapshot(2, time.UnixMilli(505_200))
+	line.Add(3, time.UnixMilli(504_900))
+	line.Add(4, time.UnixMilli(504_950))
+	line.Add(5, time.UnixMilli(505_100))
+	z, _, err := line.Find()
+	require.NoError(t, err)
+	assert.EqualValues(t, 4, z)
 }

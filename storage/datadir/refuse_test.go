@@ -73,6 +73,8 @@ func TestOnlyMemberRefusesDataOfSeveral(t *testing.T) {
 	assert.Empty(t, dropped(replica.VotingRecord{LastVoters: "1 2", Lineage: `[{"voters":[1,2]}]`}))
 	cfg.Quorum.Config.Version = 7
 	assert.Empty(t, dropped(several), "after a reconfiguration")
+	cfg.Quorum.Config = *must.Get(quorum.ParseConfig("server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4"))(t)
+	assert.Empty(t, dropped(several), "with another server")
 }
 
 func TestMembersDataStaysRefusedAfterZooKeeperHasRun(t *testing.T) {
@@ -92,4 +94,23 @@ func TestNewDirectoryNeedsNoLogVolume(t *testing.T) {
 	cfg.DataDir, cfg.DataLogDir = t.TempDir(), t.TempDir()
 	require.NoError(t, FoundEtcdCluster(cfg, zap.NewNop()))
 	assert.NoError(t, startError(cfg))
+}
+
+func TestOnlyServersWithSessionsGetAKeySeed(t *testing.T) {
+	var none conf.HostPort
+	port := conf.Address("", 2181)
+	for i, c := range []struct {
+		etcdMember    bool
+		plain, secure conf.HostPort
+		want          bool
+	}{
+		{false, none, none, true}, // the port is in its server line
+		{true, port, none, true},
+		{true, none, port, true},
+		{true, none, none, false},
+	} {
+		cfg := conf.Default()
+		cfg.Etcd.Member, cfg.Client.Addr, cfg.Client.SecureAddr = c.etcdMember, c.plain, c.secure
+		assert.Equal(t, c.want, replicaOptions(cfg).KeySeed != "", i)
+	}
 }

@@ -21,15 +21,19 @@ func TestHasSecretPasswords(t *testing.T) {
 		return HasSecretPasswords(glob("snapshot.*"), glob("log.*"))
 	}
 	d.Txn(derived, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
+	d.Txn(derived, 1, proto.OpSetACL, &proto.SetACLTxn{Path: "/", Version: -1})
+	d.Txn(0, 0, proto.OpCloseSession, nil)
 	assert.False(t, has(), "with a derived password")
 	d.Txn(secret, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
 	assert.True(t, has(), "in a log")
+	d.Txn(derived+1, 0, proto.OpCreateSession, &proto.CreateSessionTxn{Timeout: 4000})
 	d.Snapshot()
 	d.Remove("log.*")
 	assert.True(t, has(), "in a snapshot")
 	d.Txn(secret, 1, proto.OpCloseSession, nil)
 	d.Snapshot()
-	d.Remove("log.*")
+	d.Txn(derived, 2, proto.OpCloseSession, nil)
+	d.Snapshot()
 	assert.False(t, has(), "after the session has ended")
 
 	key := []proto.ACL{

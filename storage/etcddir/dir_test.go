@@ -14,6 +14,7 @@ import (
 
 	"zebu/mvcc"
 	"zebu/storage/etcddir/etcddirtest"
+	"zebu/test/harness/must"
 )
 
 func TestMain(m *testing.M) {
@@ -162,5 +163,21 @@ func TestDamage(t *testing.T) {
 			d.Close()
 		}
 		assert.ErrorContains(t, err, c.want, c.file)
+	}
+}
+
+func TestTombstoneIsNoData(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "member"), nil, 0o600))
+	assert.Nil(t, must.Get(Open(dir, ""))(t))
+}
+
+func TestFenceAndLeasesOfTheDatabase(t *testing.T) {
+	for _, isFenced := range []bool{false, true} {
+		from := etcddirtest.Dir{PeerURLs: []string{"http://a"}, Self: 1, Leases: []int64{4, 5}}
+		from.IsFenced = isFenced
+		d, _ := read(t, from)
+		assert.Equal(t, isFenced, d.IsFenced)
+		assert.EqualValues(t, 2, d.Summary.Leases)
 	}
 }

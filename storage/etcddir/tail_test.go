@@ -101,3 +101,26 @@ func TestPolledTailOutlivesItsFile(t *testing.T) {
 		assert.ErrorContains(t, l.tail.CheckLogged(8), "no new entries")
 	})
 }
+
+// etcd has refused the put behind the guard, but not the deletion.
+func TestTailGivesTheGuardItsEffect(t *testing.T) {
+	l := newLiveLog(t)
+	l.tail.FenceID = 9
+	guard := func(action pb.AlarmRequest_AlarmAction) raftpb.Entry {
+		r := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE, MemberID: 9}
+		return etcddirtest.Entry(pb.InternalRaftRequest{Alarm: r})
+	}
+	deletion := etcddirtest.Entry(pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{}})
+	entries := []raftpb.Entry{guard(pb.AlarmRequest_ACTIVATE), etcddirtest.Put("refused"), deletion,
+		guard(pb.AlarmRequest_DEACTIVATE), etcddirtest.Put("accepted")}
+	for i := range entries {
+		entries[i].Index = uint64(i + 2)
+	}
+	require.NoError(t, l.log.Save(raftpb.HardState{Term: 2, Commit: 6}, entries))
+	require.NoError(t, l.tail.Read())
+	var kept []bool
+	for _, w := range l.tail.Take() {
+		kept = append(kept, w.Request != nil)
+	}
+	assert.Equal(t, []bool{false, false, true, true, true}, kept)
+}

@@ -20,6 +20,7 @@ import (
 	"zebu/internal/security/etcdauth"
 	"zebu/mvcc"
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 // sample returns a key space with every kind of data, and its storage.
@@ -307,4 +308,14 @@ func Create(path string, v mvcc.View) error {
 		return errors.Join(fmt.Errorf("create etcd database %s: %w", path, err), os.Remove(path))
 	}
 	return nil
+}
+
+func TestSizeIncludesAlarmsThatFillSeveralPages(t *testing.T) {
+	s, memory := sample(t, 3)
+	for id := range uint64(1000) {
+		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: id}
+		must.Get(s.Apply(s.Applied()+1, must.Get(mvcc.NewRecord(alarm).Encode())(t)))(t)
+	}
+	memory.Commit(s.ForceTakeBatch())
+	require.NoError(t, Send(memory.View(), t.TempDir(), readAll))
 }

@@ -242,3 +242,17 @@ func TestFailedWriteOfANewFileIsReported(t *testing.T) {
 	state := must.Get(newensemble.FromSurvivor(rep, newensemble.Keys{}, newensemble.Options{}))(t)
 	assert.ErrorContains(t, j.writeNew(t.Context(), dir, j.cfg, state, &Report{}), reportName)
 }
+
+func TestFirstStartWithAnOracleNeedsNoOtherServer(t *testing.T) {
+	m := newDamagedVoter(t)
+	must.Get(Empty(m.config(), EmptyOptions{}))(t)
+	accept := func(answers ...recovery.Report) error {
+		cfg := m.config()
+		cfg.Quorum.OraclePath = filepath.Join(m.dir, "oracle")
+		o := Options{AcceptLoss: true, DryRun: true, Ask: answering(answers...)}
+		_, err := Recover(t.Context(), cfg, o)
+		return err
+	}
+	assert.NoError(t, accept())
+	assert.ErrorIs(t, accept(recovery.Report{ID: 2}), recovery.ErrNoData, "that one may have data")
+}

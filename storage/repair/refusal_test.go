@@ -17,9 +17,11 @@ import (
 	"zebu/internal/sys/vfs"
 	"zebu/proto"
 	"zebu/quorum/recovery"
+	"zebu/replica"
 	"zebu/storage/filenames"
 	"zebu/storage/inuse"
 	"zebu/storage/newensemble"
+	"zebu/storage/voting"
 	"zebu/test/harness/must"
 	"zebu/test/harness/need"
 )
@@ -331,4 +333,36 @@ func TestFromKeysChangesNothing(t *testing.T) {
 	})
 	require.NoError(t, FromKeys(t.Context(), keys, m.dir+"/new", true))
 	assert.NoDirExists(t, m.dir+"/new", "after a dry run")
+}
+
+// A server that would refuse to start, or wait forever, must not be told that it can start.
+func TestLossIsAcceptedWhileOthersMustConsent(t *testing.T) {
+	t.Parallel()
+	const alone = "standaloneEnabled=false\nserver.1=127.0.0.1:1:2\n"
+	intact := newMember(t, false)
+	for _, c := range []struct {
+		lines, voters, lineage string
+		corrupt, unchanged     bool
+	}{
+		{alone, "1", `[{"voters":[1]}]`, false, true},
+		{alone, "1", `[{"voters":[1]}]`, true, false},
+		{alone, "1 2 3", `[{"voters":[1,2,3]}]`, false, false},
+		{alone, "1 2 3", "", false, false},
+		{"", "1 2 3", "", false, false},
+	} {
+		m := intact.clone(t)
+		store, _, err := m.start()
+		require.NoError(t, err)
+		record := replica.VotingRecord{LastVoters: c.voters, Lineage: c.lineage}
+		require.NoError(t, errors.Join(voting.Save(store, record), store.Close()))
+		if c.corrupt {
+			m.write("data/version-2/"+filenames.Ensemble+"6", "x")
+		}
+		m.write("zoo.cfg", strings.Replace(m.read("zoo.cfg"), members, c.lines, 1))
+		cfg := m.config()
+		cfg.Quorum.OraclePath = filepath.Join(m.dir, "oracle") // it matters only without data
+		r := must.Get(Recover(t.Context(), cfg, Options{AcceptLoss: true, DryRun: true}))(t)
+		assert.Equal(t, c.unchanged, r.Unchanged, "%+v", c)
+		assert.Empty(t, r.Damage, "%+v", c)
+	}
 }

@@ -149,6 +149,11 @@ func TestKeysThatDoNotFit(t *testing.T) {
 			require.NoError(s, os.WriteFile(path, make([]byte, 600<<10), 0o600))
 			s.requireRefusal("has a wrong checksum")
 		},
+		"damaged, and the log is lost too": func(s *server) {
+			s.run("a")
+			s.remove("log.*", "snapshot.*", bothMarks, "etcd/0/MANIFEST")
+			s.requireRefusal("etcd")
+		},
 		"CURRENT is damaged": func(s *server) {
 			s.run("a")
 			require.NoError(s, os.WriteFile(s.path("etcd", currentName), []byte(".. 0"), 0o600))

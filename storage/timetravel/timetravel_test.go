@@ -156,6 +156,8 @@ func TestSelection(t *testing.T) {
 		{Path: ".*"}:               "",
 		{Path: "/a*"}:              "/a /a-b /a/ /a/b /a0",
 		{Path: "\xff*"}:            "\xff\xff",
+
+		{Path: "/a*", Literal: true}: "",
 	} {
 		var got []string
 		for _, name := range []string{"/", "/a", "/a-b", "/a/", "/a/b", "/a0", "/b", "\xff\xff"} {

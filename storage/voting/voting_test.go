@@ -3,6 +3,7 @@ package voting
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -174,4 +175,21 @@ func TestOtherVoters(t *testing.T) {
 		require.NoError(t, vfs.ReplaceFile(store.FS(), filepath.Join("/data", "myid"), []byte(c.myid)))
 		assert.Equal(t, c.want, must.Get(OtherVoters(store))(t), name)
 	}
+}
+
+func TestLineageIsNotLostInADiskError(t *testing.T) {
+	var fault *vfs.Fault
+	failing := filenames.Ensemble
+	store := newStore(t, 2, func(_ vfs.Op, name string) *vfs.Fault {
+		if strings.HasPrefix(filepath.Base(name), failing) {
+			return fault
+		}
+		return nil
+	})
+	fault = &vfs.Fault{Err: assert.AnError}
+	assert.ErrorIs(t, Save(store, replica.VotingRecord{Lineage: three}), assert.AnError)
+	failing = filenames.Voters
+	_, err := Lineage(store, 1)
+	assert.ErrorIs(t, err, assert.AnError)
+	fault = nil
 }

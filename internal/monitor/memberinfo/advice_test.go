@@ -100,3 +100,33 @@ func TestAdviceHasNoEditIfACorruptServerIsAhead(t *testing.T) {
 		assert.NotContains(t, Advise(running)[0], "server lines")
 	}
 }
+
+func TestAdviceSaysWhoseConsentIsMissing(t *testing.T) {
+	const z = 2<<32 + 9
+	running := []Seen{member(1, recovery.Intact, z, 3), member(2, recovery.Intact, z, 3)}
+	running[0].Remains.MissingConsent = "it needs server 4"
+	lines := Advise(running)
+	require.Len(t, lines, 2)
+	assert.Equal(t, "zk1 cannot lead: it needs server 4", lines[0])
+	assert.Contains(t, lines[1], "--accept-loss")
+
+	running[0].Remains.MissingConsent = recovery.OthersAreAhead
+	assert.Equal(t, []string{"zk1 cannot lead: " + recovery.OthersAreAhead}, Advise(running),
+		"no data must be given up")
+
+	running[1].Remains.Origin, running[1].Remains.Zxid = 1002<<32, 1002<<32+1
+	assert.Contains(t, Advise(running)[0], "diverged")
+	assert.Empty(t, Advise(nil))
+}
+
+func TestServerWithoutAReportIsJudgedByItsZxid(t *testing.T) {
+	for _, remains := range []*RecoveryReport{nil, {}} {
+		s := Seen{ID: 2, Remains: remains}
+		assert.Equal(t, recovery.Report{ID: 2, Legacy: true}, s.Report())
+		for z, want := range map[proto.Zxid]recovery.Standing{0: recovery.New, 9: recovery.Intact} {
+			s.Zxid = &z
+			assert.Equal(t, want, s.Report().Standing)
+			assert.Equal(t, z, s.Report().Has.Zxid)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -220,4 +221,14 @@ func BenchmarkSetObserve(b *testing.B) {
 	for i := range b.N {
 		s.Observe("app", int64(i&7))
 	}
+}
+
+func TestHiddenNamespacesStayRegistered(t *testing.T) {
+	s, hides := New(), false
+	s.Registry.HidesNamespaces = func() bool { return hides }
+	has := func() bool { return slices.Contains(s.Registry.All(), Metric(s.ReadPerNamespace)) }
+	hides = true
+	assert.False(t, has())
+	hides = false
+	assert.True(t, has())
 }

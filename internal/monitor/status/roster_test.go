@@ -57,3 +57,10 @@ func TestProtectedRosterNeedsTheWhitelist(t *testing.T) {
 		assert.Equal(t, isShown, json.Valid([]byte(run(t, report, memberinfo.Word))), whitelisted)
 	}
 }
+
+func TestPublicRosterNeedsNoWhitelist(t *testing.T) {
+	f := statustest.New()
+	report := f.Report("ruok")
+	report.Source = withoutClientPort{f}
+	assert.True(t, json.Valid([]byte(run(t, report, memberinfo.Word))))
+}

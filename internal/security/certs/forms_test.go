@@ -72,6 +72,7 @@ func TestPEMInTwoEncodings(t *testing.T) {
 	for name, text := range map[string]string{
 		"UTF-16 last":      a + utf16LE(a),
 		"UTF-16 first":     utf16LE(a) + a,
+		"between UTF-16":   utf16LE(a) + a + utf16LE(a),
 		"both byte orders": utf16LE(a) + "\xfe\xff\x00" + utf16LE(a)[2:2*len(a)+1],
 		"no mark":          utf16LE(a)[2:],
 	} {

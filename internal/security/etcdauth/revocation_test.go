@@ -179,3 +179,30 @@ func TestWebTokenKeyTypes(t *testing.T) {
 		assert.Equal(t, "r", s.identify(s.with("token", s.login("r", "pr"))), method)
 	}
 }
+
+// A client discards a token that is called invalid. Other tokens need no leader.
+func TestPartitionedServerCannotJudgeANewerToken(t *testing.T) {
+	for _, o := range []Options{{}, webTokenOptions(t)} {
+		ahead, behind := enabled(t, o), enabled(t, o)
+		identify := func(token string) error {
+			_, _, err := behind.keeper.Authenticator(partitioned{behind}).
+				Identify(behind.with("token", token))
+			return err
+		}
+		assert.NoError(t, identify(behind.login("r", "pr")))
+		assert.ErrorIs(t, identify("forged"), rpctypes.ErrGRPCInvalidAuthToken)
+		ahead.must("root", &pb.AuthUserChangePasswordRequest{Name: "r", Password: "new"})
+		assert.ErrorIs(t, identify(ahead.login("r", "new")), rpctypes.ErrGRPCNoLeader)
+	}
+}
+
+// Watches are checked again when this context ends.
+func TestChangeOfUsersEndsTheRevision(t *testing.T) {
+	_, first := must.Get(New(Options{}))(t).Authenticator(nil).Revision()
+	assert.NoError(t, first.Err(), "before a store is open")
+	s := enabled(t, Options{})
+	_, current := s.keeper.Authenticator(s).Revision()
+	require.NoError(t, current.Err())
+	s.must("root", &pb.AuthUserDeleteRequest{Name: "r"})
+	assert.Error(t, current.Err())
+}

@@ -200,3 +200,14 @@ func FuzzServer(f *testing.F) {
 		assert.Error(t, err, "passed with %q", token)
 	})
 }
+
+func TestUserWithoutCharsetIsLatin(t *testing.T) {
+	zoe := recorded[1]
+	s := NewServer(ClientPort, zoe.nonce, users)
+	_, err := s.Step(nil)
+	require.NoError(t, err)
+	_, err = s.Step([]byte(strings.Replace(zoe.response,
+		`charset=utf-8,username="zoë"`, "username=\"zo\xeb\"", 1)))
+	require.NoError(t, err)
+	assert.Equal(t, "zoë", s.User())
+}

@@ -35,6 +35,7 @@ func TestDamageIsToldFromEdits(t *testing.T) {
 		"one zero":           {"port=\x00888\n", time.Hour, true},
 		"a copied directory": {original, time.Hour, false},
 		"zeros":              {"port=\x00\x00\x00\x00\x00", time.Hour, true},
+		"zeros after UTF-16": {"a\x00=\x00\x00\x00", time.Hour, true},
 		"nothing":            {"", time.Hour, true},
 	} {
 		t.Run(name, func(t *testing.T) {

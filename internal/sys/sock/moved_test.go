@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -41,7 +42,8 @@ func TestOrderOfSourceAndKnownAddress(t *testing.T) {
 				var hasResolved atomic.Bool
 				r := NewResolver(func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 					if !hasResolved.Swap(true) || test.lookup == "works" {
-						return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
+						// Three addresses leave spare capacity in the resolver's slice.
+						return slices.Repeat([]netip.Addr{netip.MustParseAddr("127.0.0.1")}, 3), nil
 					}
 					if test.lookup == "hangs" {
 						<-ctx.Done()
@@ -78,8 +80,11 @@ func TestOrderOfSourceAndKnownAddress(t *testing.T) {
 					guard.Verify, dial = verify, r.Dialer(d)
 				}
 				r.SetGuard(guard)
-				_, _ = dial(t.Context(), "tcp", "a:1")
-				assert.Equal(t, test.want, steps)
+				for range 2 { // the source does not become a known address
+					steps = nil
+					_, _ = dial(t.Context(), "tcp", "a:1")
+					assert.Equal(t, test.want, slices.Compact(steps))
+				}
 			})
 		})
 	}

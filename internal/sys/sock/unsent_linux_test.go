@@ -21,8 +21,10 @@ func TestKernelTakesLittleForAClientThatDoesNotRead(t *testing.T) {
 	defer accepted.Close()
 
 	w, data := NewWriter(accepted), make([]byte, 1<<20)
+	assert.True(t, IsDrained(accepted))
 	for must.Get(w.Try(data))(t) > 0 {
 	}
+	assert.False(t, IsDrained(accepted))
 	require.NoError(t, w.Raw().Control(func(fd uintptr) {
 		unsent, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD)
 		assert.NoError(t, err)

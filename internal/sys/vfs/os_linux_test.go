@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -28,4 +29,17 @@ func TestSyncReportsWritebackError(t *testing.T) {
 		assert.ErrorIs(t, f.Sync(), want, "Sync after %q", reported)
 		assert.NoError(t, f.Close())
 	}
+}
+
+func TestExchangeSwapsADirectoryAndAFile(t *testing.T) {
+	dir := t.TempDir()
+	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
+	require.NoError(t, os.Mkdir(a, 0o700))
+	require.Error(t, Exchange(a, b), "b is missing")
+	require.NoError(t, os.WriteFile(b, nil, 0o600))
+	if err := Exchange(a, b); err != nil {
+		t.Skipf("this file system cannot exchange names: %v", err)
+	}
+	require.FileExists(t, a)
+	require.DirExists(t, b)
 }

@@ -63,3 +63,14 @@ func TestReserveHasNoHoles(t *testing.T) {
 		require.GreaterOrEqual(t, allocated(info), size)
 	}
 }
+
+func TestReserveReportsThatItsLastStepFails(t *testing.T) {
+	r := Reserve{Allocate: func(f *os.File, n int64) error {
+		if n > 2<<20 {
+			return unix.ENOSPC
+		}
+		return Allocate(f, n)
+	}}
+	defer r.Release()
+	require.ErrorIs(t, r.Resize(t.TempDir(), 3<<20), unix.ENOSPC)
+}
