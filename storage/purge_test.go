@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/test/harness/must"
 )
 
 func TestPurgePeriods(t *testing.T) {
@@ -56,4 +57,16 @@ func TestPurgePeriods(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPurgeFilesOfARunningServer(t *testing.T) {
+	opt := options("/data")
+	opt.FS = memDisk()
+	populate(t, opt, 10, 1)
+	s, _, _, _ := restore(t, opt)
+	for _, z := range []proto.Zxid{3, 5, 8, 10} {
+		require.NoError(t, writeSnapshot(s, z))
+	}
+	require.NoError(t, PurgeFiles(opt, MinRetain))
+	assert.Len(t, must.Get(list(opt.FS, s.snapDir, snapshotPrefix))(t), MinRetain)
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 
@@ -16,7 +17,7 @@ func PurgeFiles(opt Options, keep int) error {
 	s := &Store{
 		opt:     opt,
 		snapDir: filepath.Join(opt.DataDir, versionDir),
-		logDir:  filepath.Join(opt.LogDir, versionDir),
+		logDir:  filepath.Join(cmp.Or(opt.LogDir, opt.DataDir), versionDir),
 	}
 	for _, dir := range []string{s.snapDir, s.logDir} {
 		if _, err := opt.FS.Stat(dir); err != nil {
