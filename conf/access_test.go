@@ -43,8 +43,12 @@ func TestTextHasNoComments(t *testing.T) {
 
 func TestLoopbackAddresses(t *testing.T) {
 	for host, want := range map[string]bool{
-		"127.0.0.2": true, "::1%lo": true, "LocalHost.": true,
-		"": false, "0.0.0.0": false, "localhost.example": false,
+		"127.0.0.2":         true,
+		"::1%lo":            true,
+		"LocalHost.":        true,
+		"":                  false,
+		"0.0.0.0":           false,
+		"localhost.example": false,
 	} {
 		assert.Equal(t, want, Address(host, 2181).IsLoopback(), host)
 	}
@@ -73,4 +77,9 @@ func TestWhichValuesAreSecret(t *testing.T) {
 	} {
 		assert.Equal(t, want, isSecret(name), name)
 	}
+}
+
+func TestEmptyKeyThatResemblesNoRestrictionOnlyWarns(t *testing.T) {
+	c := mustLoad(t, base+"snapCont=\n", Options{})
+	assert.Contains(t, warningOf(c, "snapCont"), "snapCount")
 }
