@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
+	"zebu/internal/security/certs"
 	"zebu/proto"
 	"zebu/server/internal/keyspace"
 	"zebu/server/internal/state"
@@ -63,6 +65,36 @@ func TestReconfigPermissionFollowsTheSettings(t *testing.T) {
 			} else {
 				assert.ErrorContains(t, err, want, lines)
 			}
+		})
+	}
+}
+
+// The etcd port must be no way around a client port that requires a certificate.
+func TestReconfigPermissionFollowsTheClientPorts(t *testing.T) {
+	root := certstest.Authority(t, "root")
+	store := certs.Store{Location: certstest.Dir(t, certstest.Server(t, root, "zk"), root)}
+	trusted := []*x509.Certificate{certstest.Client(t, root, "app").Cert}
+	for name, tt := range map[string]struct {
+		hasPlain         bool
+		auth             certs.ClientAuth
+		needsCertificate bool
+	}{
+		"only mutual TLS":     {false, certs.Need, true},
+		"optional mutual TLS": {false, certs.Want, false},
+		"also plaintext":      {true, certs.Need, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := hangingConfigs(t, 1, "reconfigEnabled=true", "skipACL=yes")[0]
+			cfg.SSL.KeyStore, cfg.SSL.TrustStore, cfg.SSL.ClientAuth = store, store, tt.auth
+			cfg.Client.SecureAddr = conf.Address("127.0.0.1", 0)
+			if !tt.hasPlain {
+				cfg.Client.Addr = conf.HostPort{}
+			}
+			s := startHanging(t, cfg)
+			awaitServing(t, s.Server)
+			err := s.PermitReconfig(t.Context(), otherAddr, nil)
+			assert.Equal(t, tt.needsCertificate, err != nil, "without a certificate: %v", err)
+			assert.NoError(t, s.PermitReconfig(t.Context(), otherAddr, trusted))
 		})
 	}
 }

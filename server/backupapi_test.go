@@ -316,10 +316,11 @@ func TestBackupContinuesOnlyItsOwnHistory(t *testing.T) {
 // The client chooses a member by its position, and a restore begins after that epoch.
 func TestBackupPositionDescribesTheMember(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		members := newRestorables(t, "")[:2]
-		afterFirstStart(t, members[0].cfg, members[1].cfg)
-		restartAll(members...)
-		createOn(members, "n", 1)
+		all := newRestorables(t, "")
+		restartAll(all...) // the ensemble gets its id once all voters are present
+		createOn(all, "n", 1)
+		stopAll(all...)
+		members := all[:2]
 		restartAll(members...)
 		leader, others := splitLeader(t, members)
 		r := requestAfter(others[0].backUp(t))
@@ -328,6 +329,7 @@ func TestBackupPositionDescribesTheMember(t *testing.T) {
 			assert.Equal(t, m.id(), p.Server)
 			assert.Equal(t, m.Members().String(), p.Config)
 			assert.Equal(t, m.epoch(), p.Epoch)
+			assert.NotEmpty(t, p.Ensemble)
 			assert.Equal(t, m == leader, p.Leader)
 			assert.True(t, p.Serving)
 			assert.False(t, p.WholeLog || p.MajorityDown)

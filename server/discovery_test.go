@@ -94,6 +94,9 @@ func TestDiscoveryKnowsTheTimeWithoutLeader(t *testing.T) {
 			}
 			require.NoError(t, b.stop())
 			require.NoError(t, leader.stop())
+			wait.Until(t, "the election", func() bool { return !a.loop.role.Load().hasLeader() })
+			address, _ := w.Leader()
+			assert.Empty(t, address, "during the election")
 			memnet.Sleep(time.Minute)
 			address, missing := w.Leader()
 			assert.Empty(t, address)
@@ -158,10 +161,16 @@ func TestDiscoveryCountsAPause(t *testing.T) {
 
 				resumeFirst()
 				resumeSecond()
-				wait.Until(t, "new contact", func() bool {
+				hasContact := func() bool {
 					address, missing := w.Leader()
 					return address != "" && missing < time.Second
-				})
+				}
+				wait.Until(t, "new contact", hasContact)
+
+				resume = s.hangLoop(t, false)
+				memnet.Sleep(3500 * time.Millisecond)
+				resume()
+				wait.Until(t, "contact after another pause", hasContact)
 			})
 		}
 	}
@@ -179,7 +188,22 @@ func TestDiscoveryOnAnIdleEnsembleHasALeader(t *testing.T) {
 					require.NotEmpty(t, address)
 					require.Less(t, missing, time.Second)
 				}
+				assert.Zero(t, w.confirmedAt.Load(), "it has asked its quorum without a pause")
 			})
 		}
 	}
+}
+
+func TestDiscoveryOfAHungStandaloneServerHasNoLeader(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		s := startHanging(t, standaloneConfig(t))
+		w := s.watchTree()
+		address, _ := w.Leader()
+		assert.NotEmpty(t, address)
+		s.hangLoop(t, false)
+		memnet.Sleep(time.Minute)
+		address, missing := w.Leader()
+		assert.Empty(t, address)
+		assert.GreaterOrEqual(t, missing, time.Minute)
+	})
 }

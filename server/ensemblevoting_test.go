@@ -2,6 +2,10 @@ package server
 
 import (
 	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,8 +14,12 @@ import (
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
+	"zebu/conf"
+	"zebu/internal/sys/vfs"
+	"zebu/storage/filenames"
 	"zebu/test/harness/memnet"
 	"zebu/test/harness/wait"
+	"zebu/test/harness/zktest"
 )
 
 // startObserved starts a member, and returns a function that finds its claims of quorum loss.
@@ -86,4 +94,81 @@ func TestEmptyMembersReportQuorumLossOnlyIfItIsCertain(t *testing.T) {
 			assert.Equal(t, tt.isCertain, claims > 0, "%d claims of quorum loss", claims)
 		})
 	}
+}
+
+func TestMemberSaysWhoseConsentItLacks(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		option, logs := observeLogs()
+		all := []*hangingServer{startHanging(t, configs[0]), startHanging(t, configs[1], option)}
+		memnet.Sleep(time.Minute)
+		assert.Regexp(t, "^it cannot lead: it has no data[^;]*3[^;]* --accept-loss[^;]*$",
+			all[1].problemText())
+		assert.Equal(t, 1, logs.FilterMessage(missingConsent).Len(), "warnings")
+		awaitRoles(t, append(all, startHanging(t, configs[2])))
+		memnet.Sleep(time.Second)
+		assert.Empty(t, all[1].problemText())
+	})
+}
+
+// startWatched starts a member, and calls before ahead of each file operation.
+func startWatched(t *testing.T, cfg *conf.Config, before func(vfs.Op, string)) *hangingServer {
+	h := &hangingServer{}
+	fsys := vfs.NewFaulty(unsynced, func(op vfs.Op, name string) *vfs.Fault {
+		before(op, filepath.Base(name))
+		return nil
+	})
+	h.Server, h.stop = startWith(t, Options{Config: cfg, Log: zaptest.NewLogger(t), FS: fsys})
+	return h
+}
+
+// After a crash in between, the member would not know whose consent its history needs.
+func TestLineageIsSavedBeforeTheEpoch(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		var all []*hangingServer
+		var entered atomic.Int64
+		for _, cfg := range afterFirstStart(t, hangingConfigs(t, 3)...) {
+			var hasLineage atomic.Bool
+			all = append(all, startWatched(t, cfg, func(op vfs.Op, name string) {
+				switch {
+				case op == vfs.OpRename && strings.HasPrefix(name, filenames.Ensemble):
+					hasLineage.Store(true)
+				case op == vfs.OpRename && name == filenames.CurrentEpoch:
+					assert.True(t, hasLineage.Load(), "member %d", cfg.Quorum.ServerID)
+					entered.Add(1)
+				}
+			}))
+		}
+		awaitRoles(t, all)
+		assert.GreaterOrEqual(t, entered.Load(), int64(len(all)))
+	})
+}
+
+// After a crash in between, the leader would not know that the new member has its history.
+func TestHolderIsSavedBeforeItGetsTheHistory(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := editedConfigs(t, 3, func(text string) string {
+			return regexp.MustCompile(`(server\.1=[^;]*);`).ReplaceAllString(text, "$1:observer;")
+		})
+		var record zktest.Gate
+		var all []*hangingServer
+		for _, cfg := range configs[1:] {
+			cfg.Quorum.Config.Members = cfg.Quorum.Config.Members[1:] // they lack its line
+			all = append(all, startWatched(t, cfg, func(op vfs.Op, name string) {
+				if op == vfs.OpRename && name == filenames.Voters {
+					record.Pass()
+				}
+			}))
+		}
+		leader, _ := awaitRoles(t, all)
+		mustCreate(newClient(t, leader.Server), "/a")
+		memnet.Sleep(time.Second)
+		save := record.Close(t)
+		joiner := startHanging(t, configs[0])
+		wait.Until(t, "the new record", func() bool { return record.Waiting.Load() > 0 })
+		memnet.Sleep(500 * time.Millisecond)
+		assert.False(t, joiner.exists("/a"))
+		save()
+		wait.Until(t, "the history", func() bool { return joiner.exists("/a") })
+	})
 }

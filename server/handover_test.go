@@ -203,6 +203,13 @@ func TestTransferLeadership(t *testing.T) {
 			got, err = other.TransferLeadership(t.Context(), proto.NoServer)
 			require.NoError(t, err, "to any server")
 			assert.NotEqual(t, other.id(), got, "to any server")
+
+			leader, _ = awaitRoles(t, all)
+			require.NoError(t, other.stop())
+			memnet.Sleep(time.Second)
+			got, err = leader.TransferLeadership(t.Context(), other.id())
+			assert.ErrorContains(t, err, "is not in sync", "to a stopped server")
+			assert.Equal(t, leader.id(), got, "to a stopped server")
 		}
 	})
 }

@@ -11,9 +11,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"zebu/mvcc"
+	"zebu/replica"
 )
 
-// putObserver is done after the first put.
+// putObserver needs no records after the second put, and no keys after the first.
 type putObserver struct {
 	logDir    string
 	wasLogged []bool
@@ -28,7 +29,7 @@ func (o *putObserver) BeforeLog(r mvcc.Record) bool {
 		isLogged = isLogged || bytes.Contains(data, r.Request.(*pb.PutRequest).Value)
 	}
 	o.wasLogged = append(o.wasLogged, isLogged)
-	return true
+	return len(o.wasLogged) == 2
 }
 
 func (o *putObserver) Observe(keys *mvcc.Store) bool {
@@ -42,13 +43,23 @@ func TestKeysObserverSeesAWriteFirst(t *testing.T) {
 	s, stop := startWith(t, Options{Config: cfg, KeysObserver: o})
 	s.mustPut(t, "a", "the first value")
 	s.mustPut(t, "b", "the second value")
+	s.mustPut(t, "c", "the third value")
 	require.NoError(t, stop())
-	assert.Equal(t, []bool{false}, o.wasLogged)
+	assert.Equal(t, []bool{false, false}, o.wasLogged)
 	assert.EqualValues(t, 2, o.revisions[len(o.revisions)-1])
 
 	o = &putObserver{}
 	s, err := New(Options{Config: cfg, KeysObserver: o})
 	require.NoError(t, err)
-	assert.Equal(t, []int64{3}, o.revisions, "before the server runs")
+	assert.Equal(t, []int64{4}, o.revisions, "before the server runs")
 	require.NoError(t, s.Close())
+}
+
+// A member with corrupt keys runs without any until it has those of a leader.
+func TestKeysObserverWaitsForKeys(t *testing.T) {
+	o := &putObserver{}
+	l := loop{observer: o, replica: replica.New(replica.Options{})}
+	l.showKeys()
+	assert.Empty(t, o.revisions)
+	assert.NotNil(t, l.observer)
 }

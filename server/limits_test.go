@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -17,6 +18,7 @@ import (
 	"zebu/proto"
 	"zebu/proto/adminaction"
 	"zebu/server/clientlimit"
+	"zebu/test/harness/memnet"
 	"zebu/test/harness/wait"
 	"zebu/test/harness/zktest"
 	"zebu/znode"
@@ -117,6 +119,28 @@ func TestOrderedLimitDelaysItsRefusals(t *testing.T) {
 	begin := time.Now()
 	requireCodes(t, c, [][]byte{existsWatch(2, "/")}, clientlimit.ErrRate)
 	require.GreaterOrEqual(t, time.Since(begin), clientlimit.MaxDelay, "the time until the refusal")
+}
+
+func TestLastRateLimitCanBeLifted(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		s := startLimited(t, conf.ClientLimits{})
+		awaitServing(t, s)
+		client := adminaction.Client{Address: "127.0.0.1"}
+		for _, r := range []adminaction.Request{
+			{
+				Action: adminaction.SetLimit,
+				Client: client,
+				Rates:  adminaction.Rates{Bytes: 1},
+				For:    3_600_000,
+			},
+			{Action: adminaction.LiftLimit, Client: client},
+		} {
+			_, err := s.AdminAction(t.Context(), r, audit.Caller{})
+			require.NoError(t, err)
+			memnet.Sleep(time.Second)
+			assert.Equal(t, r.Action == adminaction.SetLimit, s.env.Limits.HasRates(), r.Action)
+		}
+	})
 }
 
 func TestRepliesCountAsBytes(t *testing.T) {

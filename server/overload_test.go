@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/sys/vfs"
 	"zebu/mvcc"
 	"zebu/proto"
 	"zebu/server/admission"
@@ -92,10 +94,42 @@ func TestSlowFollowerKeepsItsLink(t *testing.T) {
 			writer.Must(2, proto.OpSetData, value)
 			leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
 		}
+		memnet.Sleep(time.Second)
+		for range leader.env.Config.Snapshot.Retain + 1 { // a purge must spare what it needs
+			writer.Must(2, proto.OpSetData, zktest.Set("/n", nil))
+			require.NoError(t, errorOnly(leader.TakeSnapshot()))
+		}
+		leader.loop.snapshots.purgeOnce()
 		writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))
 		resume()
 		wait.Until(t, "the last write", func() bool { return slow.exists("/last") })
 		assert.Equal(t, elections, slow.env.Metrics.LookingCount.Count(), "the follower has left")
+	})
+}
+
+// Writing the leader's snapshot takes longer than initLimit, but the disk keeps advancing.
+func TestFollowerWithASlowDiskFinishesItsSync(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3, "initLimit=2", "zebu.fastFailover=false")
+		for _, cfg := range configs { // the leader sends a snapshot
+			cfg.Quorum.CommitLogCount, cfg.Quorum.SnapshotSizeFactor = 1, 0
+		}
+		leader, _ := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
+		c := newClient(t, leader.Server)
+		for range 8 {
+			create := zktest.Create("/n", proto.PersistentSequential)
+			create.Data = make([]byte, 80_000)
+			c.Must(1, proto.OpCreate, create)
+		}
+		began := time.Now()
+		slow := startWatched(t, configs[0], func(op vfs.Op, name string) {
+			if op == vfs.OpWrite && strings.Contains(name, "tree.") {
+				memnet.Sleep(time.Second)
+			}
+		})
+		wait.Until(t, "service", func() bool { return slow.Server.Server().Serving })
+		assert.Greater(t, time.Since(began), 6*time.Second)
+		assert.EqualValues(t, 1, slow.env.Metrics.LookingCount.Count(), "elections")
 	})
 }
 

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -8,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/storage/datadir"
+	"zebu/test/harness/must"
 	"zebu/test/harness/zktest"
 )
 
@@ -74,4 +78,23 @@ func TestFinishedSnapshotWakesTheLoop(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A member that resyncs often never has enough snapshots for the usual purge.
+func TestPurgeRemovesWhatEarlierResyncsReplaced(t *testing.T) {
+	cfg := standaloneConfig(t)
+	s, _ := startServer(t, cfg)
+	c, dir := newClient(t, s), datadir.VersionDir(cfg.DataDir)
+	files := func(pattern string) []string {
+		return must.Get(filepath.Glob(filepath.Join(dir, pattern)))(t)
+	}
+	for _, path := range []string{"/a", "/b", "/c"} {
+		for _, old := range files("snapshot.*") {
+			require.NoError(t, os.Rename(old, filepath.Join(dir, "replaced.tree"+filepath.Ext(old))))
+		}
+		mustCreate(c, path)
+		must.Get(s.TakeSnapshot())(t)
+	}
+	s.loop.snapshots.purgeOnce()
+	assert.Len(t, files("replaced.*"), 1)
 }

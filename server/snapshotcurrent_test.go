@@ -196,3 +196,13 @@ func TestEtcdSnapshotFailsWithItsReadPoint(t *testing.T) {
 		assert.Error(t, a.tryEtcdSnapshot(t))
 	})
 }
+
+func TestEtcdSnapshotUnderALeaderWithoutTheEtcdAPI(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 3)
+		configs[2].Etcd = conf.Etcd{}
+		leader, followers := startHangingMembers(t, afterFirstStart(t, configs[1:]...))
+		require.EqualValues(t, 3, leader.id())
+		assert.NoError(t, followers[0].tryEtcdSnapshot(t))
+	})
+}

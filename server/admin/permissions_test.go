@@ -94,6 +94,16 @@ func TestWebPagesCannotTakeBackups(t *testing.T) {
 	assert.Equal(t, http.StatusForbidden, w.Code)
 }
 
+func TestDisabledSnapshotsAlsoDisableBackups(t *testing.T) {
+	g := startGuarded(t, nil)
+	g.handler = g.with(Options{Report: g.server.Report(), NoSnapshot: true})
+	for _, route := range []string{"position", "snapshot", "log"} {
+		w := g.ask(visitor{auth: asSuper}, "GET "+backup.Path+route, nil)
+		assert.Equal(t, http.StatusForbidden, w.Code, route)
+		assert.Contains(t, w.Body.String(), "admin.snapshot.enabled is false", route)
+	}
+}
+
 // The AdminServer has another trust store than the client ports, whose ACLs name subjects.
 func TestSubjectCountsOnlyForAnAdministrator(t *testing.T) {
 	cert := certstest.Client(t, certstest.Authority(t, "others"), "app")

@@ -210,6 +210,38 @@ func TestPollAheadOfThisServer(t *testing.T) {
 	})
 }
 
+// The index of the client can be that of a write which changes nothing in the catalog.
+func TestPollAheadNoticesThatTheServerHasCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestTree(t)
+		f.create("/services/web/a", curator("192.0.2.10", "80"))
+		s := newTestHandler(t, f)
+		answered := s.poll("/v1/catalog/service/web?stale&index=" + strconv.Itoa(int(f.zxid)+1))
+		f.create("/other", "")
+		time.Sleep(catchUpInterval)
+		synctest.Wait()
+		assert.Len(t, answered, 1)
+	})
+}
+
+func TestConsistentQueryWaitsForTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestTree(t)
+		s := newTestHandler(t, f)
+		f.readIndex = func() error {
+			f.create("/services/web/a", curator("192.0.2.10", "80"))
+			return nil
+		}
+		_, _, body := s.get("/v1/catalog/services?consistent")
+		assert.Equal(t, `{"web":[]}`, body)
+
+		f.readIndex = func() error { return context.DeadlineExceeded }
+		code, _, _ := s.get("/v1/catalog/services?consistent")
+		assert.Equal(t, 500, code)
+		s.expectLookups(200, "")
+	})
+}
+
 func TestPollsEndWithTheServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestHandler(t, newTestTree(t))

@@ -30,6 +30,7 @@ type testTree struct {
 	leaderLost time.Time // zero while there is a leader
 	unsynced   bool
 	syncedAt   uint64
+	readIndex  func() error // nil: it succeeds immediately
 }
 
 var (
@@ -131,7 +132,12 @@ func (tt *testTree) setLeaderLost(at time.Time) {
 
 func (tt *testTree) FirstSync() (uint64, bool) { return tt.syncedAt, !tt.unsynced }
 
-func (tt *testTree) ReadIndex(context.Context) error { return nil }
+func (tt *testTree) ReadIndex(context.Context) error {
+	if tt.readIndex == nil {
+		return nil
+	}
+	return tt.readIndex()
+}
 
 // unchangedTree hides the changes of a testTree from its watcher, so that a test can read it a
 // second time.

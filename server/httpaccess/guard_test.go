@@ -89,6 +89,17 @@ func TestFailedInspectionRefusesEverything(t *testing.T) {
 	assert.Zero(t, g.View(t.Context(), &Visit{socketUser: "unix:root"}))
 }
 
+// The time that the check takes tells whether the password is right.
+func TestFailedInspectionChecksNoPassword(t *testing.T) {
+	g := Guard{}
+	g.Inspect = func(_ context.Context, _ Need, v *Visit, f *Facts) error {
+		assert.Empty(t, v.EtcdPassword)
+		*f = serverWith("etcd-users")
+		return errors.New("not in sync")
+	}
+	g.View(t.Context(), &Visit{EtcdUser: "root", EtcdPassword: "guess"})
+}
+
 // Tools such as 'go tool pprof' cannot send the header Authorization.
 func TestAddressIsTheDefaultIdentityForDiagnostics(t *testing.T) {
 	for need, want := range map[Need]string{Diagnostics: "ip", Administration: ""} {

@@ -112,6 +112,16 @@ func TestRepliesKeepTheirPlaceAmongSharedEvents(t *testing.T) {
 	})
 }
 
+// The buffer that a reply was written to goes to other connections while that reply waits.
+func TestReplyBeforeSharedEventsKeepsItsBytes(t *testing.T) {
+	o := outbox{out: append(getBuffer(), "reply"...)}
+	pooled := o.out
+	o.lastSection()
+	if frames := o.sections[0].frames; assert.Equal(t, "reply", string(frames)) {
+		assert.NotSame(t, &pooled[0], &frames[0])
+	}
+}
+
 // minSharedValue is large enough that a reply refers to it.
 const minSharedValue = 33 << 10
 
@@ -236,5 +246,40 @@ func TestSlowReadersAreSparedFarAboveTheBudget(t *testing.T) {
 		frozen, _ := fill(5)
 		readAfterPause()
 		assert.Nil(t, frozen.conn(), "the one that has never read")
+	})
+}
+
+// One write sends the whole reply, and takes longer than events may stall.
+func TestEventBudgetSparesTheReaderOfALargeReply(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		r.env.Memory = 1
+		writer := r.dial().open(60_000)
+		path := writer.longPath("/a", budgetPath)
+		writer.send(setFrame(1, "/", 7*stepBytes))
+		slow, _ := r.watcher("/a")
+		slow.send(getFrame(1, "/"))
+		for range 10 {
+			writer.change(eventsPerMB, path)
+		}
+		require.Greater(t, r.sender.events.Load(), r.env.Memory.ForEvents())
+		for range 5 {
+			r.pass(2000)
+			_, err := io.ReadFull(slow.nc, make([]byte, stepBytes))
+			require.NoError(t, err)
+		}
+		r.pass(4000)
+		assert.Nil(t, slow.conn(), "after it has stopped reading")
+	})
+}
+
+// A connection can have both unsent and held events, and is then closed for each.
+func TestConnectionThatIsClosedTwiceFreesItsEventsOnce(t *testing.T) {
+	withEventBudget(t, func(r *rig, fill func(int) (*rigClient, func())) {
+		frozen, _ := fill(1)
+		c := frozen.conn()
+		c.closeForEvents()
+		c.closeForEvents()
+		r.settle()
+		assert.Zero(t, r.sender.events.Load())
 	})
 }

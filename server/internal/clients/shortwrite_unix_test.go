@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -133,6 +134,23 @@ func TestOutboxSurvivesShortWrites(t *testing.T) {
 		}
 		require.Empty(t, must.Get(io.ReadAll(o.client))(t))
 	})
+}
+
+// Shared parts need a blocking write, with which one frozen client would stop the loop.
+func TestLoopDoesNotWriteSharedParts(t *testing.T) {
+	for _, isInSection := range []bool{false, true} {
+		o := newSocketOutbox(t)
+		o.add(make([]byte, minSharedValue), minSharedValue)
+		if isInSection {
+			o.addEvent([]byte("event"))
+		}
+		var returned atomic.Bool
+		require.NoError(t, o.sock.Raw().Write(func(uintptr) bool { // blocks all other writes
+			go func() { o.flushOrDefer(); returned.Store(true) }()
+			wait.Until(t, "the flush to return", returned.Load)
+			return true
+		}))
+	}
 }
 
 func (o *outbox) hasPending() bool {

@@ -6,13 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
 	"zebu/proto"
 	"zebu/server/admission"
 	"zebu/test/harness/zktest"
 )
 
 func TestOnlyLargeSubtreesNeedATurn(t *testing.T) {
-	withRig(t, nil, func(r *rig) {
+	withRig(t, func(c *conf.Config) { c.Tree.Keeper = true }, func(r *rig) {
 		creates := [][]byte{createFrame(0, "/large"), createFrame(0, "/large/small")}
 		for i := range largeSubtree - 1 {
 			creates = append(creates, createFrame(0, fmt.Sprint("/large/small/", i)))
@@ -33,6 +34,13 @@ func TestOnlyLargeSubtreesNeedATurn(t *testing.T) {
 		count("/large/small").want("a small subtree", "1 OK", "2 OK")
 		c := count("/large")
 		c.want("a large subtree")
+		for _, k := range zktest.Kinds("/large") {
+			if k.Op == proto.OpListRecursive || k.Op == proto.OpListWithData {
+				lister := r.connect()
+				lister.send(getFrame(1, proto.KeeperFlagsPath), k.Frame())
+				lister.want(k.Op.String())
+			}
+		}
 		for _, reading := range others {
 			reading.Pause()
 		}
