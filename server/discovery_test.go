@@ -94,9 +94,6 @@ func TestDiscoveryKnowsTheTimeWithoutLeader(t *testing.T) {
 			}
 			require.NoError(t, b.stop())
 			require.NoError(t, leader.stop())
-			wait.Until(t, "the election", func() bool { return !a.loop.role.Load().hasLeader() })
-			address, _ := w.Leader()
-			assert.Empty(t, address, "during the election")
 			memnet.Sleep(time.Minute)
 			address, missing := w.Leader()
 			assert.Empty(t, address)

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -123,24 +121,15 @@ func startWatched(t *testing.T, cfg *conf.Config, before func(vfs.Op, string)) *
 }
 
 // After a crash in between, the member would not know whose consent its history needs.
-func TestLineageIsSavedBeforeTheEpoch(t *testing.T) {
+func TestLineageIsSavedBeforeOtherWrites(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		var all []*hangingServer
-		var entered atomic.Int64
-		for _, cfg := range afterFirstStart(t, hangingConfigs(t, 3)...) {
-			var hasLineage atomic.Bool
-			all = append(all, startWatched(t, cfg, func(op vfs.Op, name string) {
-				switch {
-				case op == vfs.OpRename && strings.HasPrefix(name, filenames.Ensemble):
-					hasLineage.Store(true)
-				case op == vfs.OpRename && name == filenames.CurrentEpoch:
-					assert.True(t, hasLineage.Load(), "member %d", cfg.Quorum.ServerID)
-					entered.Add(1)
-				}
-			}))
-		}
-		awaitRoles(t, all)
-		assert.GreaterOrEqual(t, entered.Load(), int64(len(all)))
+		s, _ := startHangingMembers(t, hangingConfigs(t, 1))
+		s.loop.do(func(l loopState) {
+			saved := &s.ensemble.voting.saved
+			saved.Lineage = "outdated" // as when a TRUNC brings a new one, and a write
+			assert.NoError(t, memberIO{s.ensemble}.Write(nil))
+			assert.Equal(t, l.member.VotingRecord().Lineage, saved.Lineage)
+		})
 	})
 }
 
@@ -148,7 +137,8 @@ func TestLineageIsSavedBeforeTheEpoch(t *testing.T) {
 func TestHolderIsSavedBeforeItGetsTheHistory(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
 		configs := editedConfigs(t, 3, func(text string) string {
-			return regexp.MustCompile(`(server\.1=[^;]*);`).ReplaceAllString(text, "$1:observer;")
+			return regexp.MustCompile(`(server\.1=[^;]*);`).ReplaceAllString(text, "$1:observer;") +
+				"reconfigEnabled=true" // with static lines, the election records it earlier
 		})
 		var record zktest.Gate
 		var all []*hangingServer

@@ -83,7 +83,7 @@ func TestAbandonedPutStaysInFlight(t *testing.T) {
 func TestSlowFollowerKeepsItsLink(t *testing.T) {
 	level.NeedAll(t)
 	memnet.Test(t, func(t *testing.T) {
-		leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false")
+		leader, slow, _ := startHangingEnsemble(t, "zebu.fastFailover=false", "snapCount=10")
 		writer := newClient(t, leader.Server)
 		writer.Must(1, proto.OpCreate, zktest.Create("/n", proto.Persistent))
 		elections := slow.env.Metrics.LookingCount.Count()
@@ -94,10 +94,9 @@ func TestSlowFollowerKeepsItsLink(t *testing.T) {
 			writer.Must(2, proto.OpSetData, value)
 			leader.loop.do(func(s loopState) { _, isBehind = s.member.NeededLog() })
 		}
-		memnet.Sleep(time.Second)
-		for range leader.env.Config.Snapshot.Retain + 1 { // a purge must spare what it needs
+		for range 50 { // several snapshots follow the transactions that it needs
 			writer.Must(2, proto.OpSetData, zktest.Set("/n", nil))
-			require.NoError(t, errorOnly(leader.TakeSnapshot()))
+			memnet.Sleep(20 * time.Millisecond)
 		}
 		leader.loop.snapshots.purgeOnce()
 		writer.Must(3, proto.OpCreate, zktest.Create("/last", proto.Persistent))

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"testing"
 	"time"
@@ -8,7 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/test/harness/certstest"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 // block gives the kernel more than the client's buffer can take.
@@ -34,4 +38,29 @@ func TestClientThatHasTakenEverythingReads(t *testing.T) {
 	assert.False(t, o.hasReadNothingFor(0))
 	o.block(t)
 	assert.True(t, o.hasReadNothingFor(0), "with a full socket")
+}
+
+// The rest of the reader's own records is sent by a write that does not pass through the outbox.
+func TestFrozenTLSClientIsNoticedAfterAShortWrite(t *testing.T) {
+	o, root := newSocketOutbox(t), certstest.Authority(t, "root")
+	config := certstest.ServerConfig(t, root, certstest.Server(t, root, "zk"))
+	config.ClientAuth = tls.NoClientCert
+	o.below = &belowTLS{Conn: o.raw, writer: o.sock.Writer, backlog: new(backlog)}
+	secure := tls.Server(o.below, config)
+	o.nc, o.sock = framedTLS{secure, o.below}, nil
+	roots := x509.NewCertPool()
+	roots.AddCert(root.Cert)
+	go func() { _ = tls.Client(o.client, &tls.Config{RootCAs: roots, ServerName: "zk"}).Handshake() }()
+	require.NoError(t, secure.Handshake())
+
+	wait.Until(t, "a blocked write", func() bool {
+		for !o.isSending() {
+			o.add(make([]byte, maxCollected/2), 0)
+			o.flushReplies()
+			require.False(t, o.gone.Load())
+		}
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return o.hasReadNothingFor(0)
+	})
 }

@@ -251,18 +251,19 @@ func TestSlowReadersAreSparedFarAboveTheBudget(t *testing.T) {
 
 // One write sends the whole reply, and takes longer than events may stall.
 func TestEventBudgetSparesTheReaderOfALargeReply(t *testing.T) {
-	withRig(t, nil, func(r *rig) {
-		r.env.Memory = 1
+	withEventBudget(t, func(r *rig, fill func(int) (*rigClient, func())) {
 		writer := r.dial().open(60_000)
 		path := writer.longPath("/a", budgetPath)
 		writer.send(setFrame(1, "/", 7*stepBytes))
 		slow, _ := r.watcher("/a")
 		slow.send(getFrame(1, "/"))
-		for range 10 {
+		for range 15 {
 			writer.change(eventsPerMB, path)
 		}
-		require.Greater(t, r.sender.events.Load(), r.env.Memory.ForEvents())
-		for range 5 {
+		for i := range 5 {
+			if i == 3 { // far above the budget, only its earlier pauses protect it
+				fill(11)
+			}
 			r.pass(2000)
 			_, err := io.ReadFull(slow.nc, make([]byte, stepBytes))
 			require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -151,6 +152,14 @@ func TestLoopDoesNotWriteSharedParts(t *testing.T) {
 			return true
 		}))
 	}
+}
+
+// While the reader cannot receive pings, only such progress keeps the session alive.
+func TestSmallWriteOfEventsIsProgress(t *testing.T) {
+	o := newSocketOutbox(t)
+	o.addEvent(make([]byte, maxCopiedEvents))
+	o.flush()
+	assert.Positive(t, o.steps)
 }
 
 func (o *outbox) hasPending() bool {
