@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/conf"
 	"zebu/internal/monitor/metrics"
 	"zebu/internal/security/certs"
 	"zebu/proto"
@@ -146,3 +147,9 @@ func TestSlowSyncsAreCounted(t *testing.T) {
 type rawBody []byte
 
 func (b rawBody) Append(dst []byte) []byte { return append(dst, b...) }
+
+func TestNamespacesAreHiddenWithoutAClientPort(t *testing.T) {
+	cfg := hangingConfigs(t, 1)[0]
+	cfg.Client.Addr = conf.HostPort{}
+	assert.True(t, startHanging(t, cfg).env.Metrics.Registry.HidesNamespaces())
+}

@@ -40,19 +40,37 @@ func TestClientThatHasTakenEverythingReads(t *testing.T) {
 	assert.True(t, o.hasReadNothingFor(0), "with a full socket")
 }
 
-// The rest of the reader's own records is sent by a write that does not pass through the outbox.
-func TestFrozenTLSClientIsNoticedAfterAShortWrite(t *testing.T) {
+// newTLSOutbox returns an outbox whose client reads nothing after the handshake.
+func newTLSOutbox(t *testing.T) *socketOutbox {
 	o, root := newSocketOutbox(t), certstest.Authority(t, "root")
 	config := certstest.ServerConfig(t, root, certstest.Server(t, root, "zk"))
 	config.ClientAuth = tls.NoClientCert
-	o.below = &belowTLS{Conn: o.raw, writer: o.sock.Writer, backlog: new(backlog)}
+	o.below = &belowTLS{
+		Conn:       o.raw,
+		writer:     o.sock.Writer,
+		recordStep: o.recordStep,
+		backlog:    new(backlog),
+	}
 	secure := tls.Server(o.below, config)
 	o.nc, o.sock = framedTLS{secure, o.below}, nil
 	roots := x509.NewCertPool()
 	roots.AddCert(root.Cert)
 	go func() { _ = tls.Client(o.client, &tls.Config{RootCAs: roots, ServerName: "zk"}).Handshake() }()
 	require.NoError(t, secure.Handshake())
+	return o
+}
 
+// A reader that blocks in a write would miss the pings of its client.
+func TestReaderDoesNotWriteLargeTLSReplies(t *testing.T) {
+	o, returned := newTLSOutbox(t), make(chan bool, 1)
+	o.add(make([]byte, 1<<20), 0)
+	go func() { o.flushReplies(); returned <- true }()
+	wait.Until(t, "the flush to return", func() bool { return len(returned) > 0 })
+}
+
+// The rest of the reader's own records is sent by a write that does not pass through the outbox.
+func TestFrozenTLSClientIsNoticedAfterAShortWrite(t *testing.T) {
+	o := newTLSOutbox(t)
 	wait.Until(t, "a blocked write", func() bool {
 		for !o.isSending() {
 			o.add(make([]byte, maxCollected/2), 0)
