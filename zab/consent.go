@@ -70,13 +70,6 @@ func (c *consent) recordAckEpoch(p *peer, suffix []byte) {
 	}
 }
 
-// leadsInPlaceOf reports whether p is as empty as this leader, and cannot be elected. After an
-// interrupted first start, such a voter can be the only one that has entered an epoch.
-func (l *Leader) leadsInPlaceOf(p *peer) bool {
-	bothEmpty := l.o.Succession.IsEmpty && p.last == 0
-	return bothEmpty && !p.observer && l.committedVerifier.Weight(p.id) == 0
-}
-
 // missingConsent says whose consent is missing if these servers accept the epoch, or returns "".
 func (l *Leader) missingConsent(accepting quorum.Set) string {
 	s, present := &l.o.Succession, accepting.Union(l.consent.abstainers)
@@ -128,6 +121,15 @@ func (l *Leader) HasConsent() bool { return l.phase == syncing || l.phase == bro
 func (l *Leader) hasAllQuorums(ids quorum.Set) bool {
 	lacks := func(r quorum.Rule) bool { return !l.hasQuorum(r.Verifier(), ids) }
 	return l.hasQuorum(l.verifier, ids) && !slices.ContainsFunc(l.o.Succession.Earlier, lacks)
+}
+
+// entersBefore reports whether p must wait until this leader has entered the epoch. Otherwise a
+// first start could fail with only a server in the epoch that cannot be elected. The next leader
+// would need its answer, but would be behind it.
+func (l *Leader) entersBefore(p *peer) bool {
+	s := &l.o.Succession
+	isFirstStart := s.IsEmpty && len(s.Earlier) == 0 && !l.synced.Has(l.o.ID)
+	return isFirstStart && (p.observer || l.verifier.Weight(p.id) == 0)
 }
 
 // enterEpoch writes this leader's currentEpoch, once that is due.

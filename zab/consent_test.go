@@ -1,7 +1,6 @@
 package zab
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -212,29 +211,23 @@ func TestLearnerThatDiscardsItsHistoryGivesNoConsentForIt(t *testing.T) {
 	}
 }
 
-func TestEmptyLeaderAcceptsALaterEpochOfAnEmptyVoterWithoutWeight(t *testing.T) {
-	for name, c := range map[string]struct {
-		weight  int64
-		last    proto.Zxid
-		isAhead bool
-	}{
-		"without weight":    {0, 0, false},
-		"with weight":       {1, 0, true},
-		"with transactions": {0, proto.MakeZxid(1, 1), true},
-	} {
-		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
-		o.Committed, o.Succession = testConfig(serverIDs{1, 2, 3}, nil, 0), Succession{IsEmpty: true}
-		o.Committed.Groups = []quorum.Group{{ID: 1, Servers: serverIDs{1, 2, 3}}}
-		o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3, Value: c.weight}}
-		l := NewLeader(o, 0)
-		p := &played{masterRole: l, t: t, leader: l}
-		info := infoPacket(3, proto.ExtDurable)
-		info.Zxid = proto.MakeZxid(1, 0)
-		p.LinkUp(3)
-		p.Recv(3, info)
-		p.answer(map[proto.ServerID]int{2: empty})
-		p.Recv(3, packet(proto.PacketAckEpoch, c.last, proto.AppendInt32(nil, 1)...))
-		assert.Equal(t, c.isAhead, errors.Is(p.Ready().Ended, ErrAhead), name)
-		assert.Equal(t, !c.isAhead, l.HasConsent(), name)
+func TestFirstLeaderEntersTheEpochBeforeAVoterWithoutWeight(t *testing.T) {
+	o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
+	o.Committed, o.Succession = testConfig(serverIDs{1, 2, 3}, nil, 0), Succession{IsEmpty: true}
+	o.Committed.Groups = []quorum.Group{{ID: 1, Servers: serverIDs{1, 2, 3}}}
+	o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3}}
+	l := NewLeader(o, 0)
+	p := &played{masterRole: l, t: t, leader: l}
+	p.answer(map[proto.ServerID]int{2: empty, 3: empty})
+	toldToEnter := func() (ids serverIDs) {
+		for _, m := range p.Ready().Messages {
+			if m.Packet.Type == proto.PacketNewLeader {
+				ids = append(ids, m.To)
+			}
+		}
+		return ids
 	}
+	assert.Equal(t, serverIDs{2}, toldToEnter())
+	l.DiskWriteDone(EnterEpoch)
+	assert.Equal(t, serverIDs{3}, toldToEnter())
 }
