@@ -182,7 +182,7 @@ func TestRestoreOfLaterCounters(t *testing.T) {
 	c, addr := startServer(t)
 
 	reported := restore(t, o, saved, "/p", addr+"/p")
-	assert.Equal(t, 1, strings.Count(reported, "failed"), reported)
+	assert.Equal(t, 2, strings.Count(reported, "failed"), "far and readonly: %s", reported)
 	assert.Equal(t, "/p/near/0000000060", enqueue(t, c, "/p/near/"))
 	assert.Equal(t, "/p/far/0000000050", enqueue(t, c, "/p/far/"), "above the limit")
 }

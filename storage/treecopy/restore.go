@@ -199,11 +199,8 @@ func (s *savedTree) node(abs string, withChildren bool) *node {
 	if saved == nil {
 		return nil
 	}
-	n := &node{data: saved.Data, acl: saved.ACL, counter: counterOf(&saved.Stat)}
-	mayCreate := func(a proto.ACL) bool { return a.Perms&proto.PermCreate != 0 }
-	if slices.ContainsFunc(saved.ACL, mayCreate) { // otherwise the counter cannot be advanced
-		n.counter = max(n.counter, s.Counters[abs])
-	}
+	n := &node{data: saved.Data, acl: saved.ACL}
+	n.counter = max(counterOf(&saved.Stat), s.Counters[abs])
 	switch owner := saved.Owner; {
 	case owner == proto.ContainerOwner:
 		n.mode = proto.Container
