@@ -84,3 +84,19 @@ func TestNoPrecommitOvertakesAnUnconfirmedSync(t *testing.T) {
 	}
 	assert.Equal(t, p.last, p.leader.Precommitted())
 }
+
+// The SYNC does not wait for the commit of another learner's earlier proposal.
+func TestNoPrecommitPassesTheCommitThatASyncWaitsFor(t *testing.T) {
+	p := earlyLeader(t, LeaderOptions{}, 2, 3, 4)
+	p.proposeAndLog(1, 2, 3)
+	reconfiguration := p.last
+	p.proposeAndLog()
+	p.leader.SyncConfirmed(2, 0)
+	p.ack(reconfiguration, 2, 3)
+	for _, m := range p.Ready().Messages {
+		if m.Packet.Type == proto.PacketPrecommit {
+			assert.EqualValues(t, 3, m.To, "receiver of a precommit")
+		}
+	}
+	assert.Equal(t, p.last, p.leader.Precommitted())
+}
