@@ -78,6 +78,13 @@ func TestMissingParentsInheritACL(t *testing.T) {
 	err := open(t, treecopy.Options{}, addr+"/s", addr+"/hidden/a/s").Copy(t.Context())
 	assert.ErrorIs(t, err, treecopy.ErrHiddenACL)
 	assert.NoError(t, open(t, treecopy.Options{}, addr+"/s", addr+"/hidden/s").Copy(t.Context()))
+
+	o := treecopy.Options{DryRun: true, Source: treecopy.Location{Root: "/s"}}
+	o.Destination = treecopy.Location{Servers: []string{addr}, Root: "/hidden/a/s"}
+	m, err := treecopy.OpenRestore(t.Context(), o, saved)
+	require.NoError(t, err)
+	defer m.Close()
+	assert.ErrorIs(t, m.Copy(t.Context()), treecopy.ErrHiddenACL)
 }
 
 func TestFollowCopiesACLChanges(t *testing.T) {
@@ -98,4 +105,25 @@ func TestFollowCopiesACLChanges(t *testing.T) {
 	assert.Equal(t, []int64{1, 4, 1}, []int64{p.Passes, p.Changes, p.Failed}, "each is read once")
 	stop()
 	assert.NoError(t, <-done)
+}
+
+func TestComparisonFailsForMaskedACLs(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/d=")
+	for path, id := range map[string]string{"/s": "ann:one", "/d": "ann:other"} {
+		ann := proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "digest", ID: id}}
+		setACL(t, c, path, append(anyoneMay(proto.PermRead), ann))
+	}
+	_, found := run(t, treecopy.Options{}, addr+"/s", addr+"/d", (*treecopy.Mirror).Compare)
+	assert.Equal(t, []string{"failed /: " + treecopy.ErrMasked.Error()}, found)
+}
+
+func TestExcludedNodesNeedNoPermission(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/s/private=", "/d=", "/d/x=", "/d/x/private=", "/d/x/y=")
+	setACL(t, c, "/s/private", anyoneMay(proto.PermWrite))
+	o := treecopy.Options{Delete: true, Exclude: []string{"private"}}
+	p, failed := run(t, o, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
+	assert.Empty(t, failed)
+	assert.EqualValues(t, 1, p.Deleted)
 }

@@ -118,6 +118,8 @@ func TestCopy(t *testing.T) {
 		{"ephemerals are copied", treecopy.Options{Ephemerals: true}, []string{"/a=1", "/a/e=2 ephemeral"}, nil, []string{"/a=1", "/a/e=2"}, "", ""},
 		{"an ephemeral node in the way", treecopy.Options{}, []string{"/a=1", "/b=2"}, []string{"/a=1 ephemeral"}, []string{"/a=1 ephemeral", "/b=2"},
 			"failed /a: the destination has an ephemeral node with this name", "failed /a: the destination has an ephemeral node with this name"},
+		{"an ephemeral node at both ends", treecopy.Options{Ephemerals: true}, []string{"/a=1 ephemeral"}, []string{"/a=0 ephemeral"}, []string{"/a=0 ephemeral"},
+			"failed /a: the destination has an ephemeral node with this name", "failed /a: the destination has an ephemeral node with this name"},
 		{"include, with what is above", treecopy.Options{Include: []string{"/a/b/c"}}, []string{"/a=1", "/a/b=2", "/a/b/c=3", "/a/b/c/d=4", "/a/x=5", "/y=6"}, nil,
 			[]string{"/a=1", "/a/b=2", "/a/b/c=3", "/a/b/c/d=4"}, "", ""},
 		{"include leaves alone what is above", treecopy.Options{Include: []string{"c"}, Delete: true}, []string{"/a=1", "/a/c=3"}, []string{"/a=0", "/z=1", "/z/c=1"},
@@ -291,4 +293,14 @@ func TestFollowDryRun(t *testing.T) {
 	got := tree(t, c, "/d")
 	assert.Empty(t, got)
 	assert.Contains(t, steps, "create /a")
+}
+
+func TestPreviewsCreateNoParents(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=")
+	run(t, treecopy.Options{DryRun: true}, addr+"/s", addr+"/dry/d", (*treecopy.Mirror).Copy)
+	run(t, treecopy.Options{}, addr+"/s", addr+"/compared/d", (*treecopy.Mirror).Compare)
+	_, err := treecopy.NewPlan(t.Context(), c, "/planned/d", treecopy.Tree{"/": {}}, treecopy.PlanOptions{})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"/s="}, tree(t, c, "/"))
 }

@@ -161,7 +161,7 @@ func TestParentsOfIncludedNodesKeepCounters(t *testing.T) {
 		return steps
 	}
 	assert.Empty(t, do("*.cfg", false, (*treecopy.Mirror).Compare))
-	assert.Equal(t, []string{"counter /drained"}, do("n-*", true, (*treecopy.Mirror).Copy))
+	assert.Equal(t, []string{"counter /drained"}, do("n-*/", true, (*treecopy.Mirror).Copy))
 	assert.Equal(t, []string{"counter /drained"}, do("n-*", false, (*treecopy.Mirror).Compare))
 	assert.Empty(t, do("n-*", false, (*treecopy.Mirror).Copy))
 	assert.Equal(t, "/d/drained/0000000005", enqueue(t, c, "/d/drained/"))
@@ -185,4 +185,57 @@ func TestRestoreOfLaterCounters(t *testing.T) {
 	assert.Equal(t, 2, strings.Count(reported, "failed"), "far and readonly: %s", reported)
 	assert.Equal(t, "/p/near/0000000060", enqueue(t, c, "/p/near/"))
 	assert.Equal(t, "/p/far/0000000050", enqueue(t, c, "/p/far/"), "above the limit")
+}
+
+func TestCopyReusesNoNumberThatItsNamesDoNotShow(t *testing.T) {
+	c, src := startServer(t)
+	createNodes(t, c, "/s", "/s/ids", "/s/q", "/q", "/q/n0000000007", "/p")
+	consume(t, c, "/s/ids", 3)
+	enqueue(t, c, "/s/q/excluded-")
+	o := treecopy.Options{Exclude: []string{"excluded-*"}}
+	do := func(p pass) string {
+		_, steps := run(t, o, src+"/s", src+"/d", p)
+		return strings.Join(steps, ",")
+	}
+	assert.Equal(t, "missing /,missing /ids,missing /q", do((*treecopy.Mirror).Compare))
+	o.DryRun = true
+	assert.Equal(t, "counter /ids,counter /q,create /,create /ids,create /q", do((*treecopy.Mirror).Copy))
+	o.DryRun = false
+	assert.Empty(t, do((*treecopy.Mirror).Copy))
+	assert.Empty(t, do((*treecopy.Mirror).Compare))
+	assert.Equal(t, "/d/q/0000000001", enqueue(t, c, "/d/q/"), "after an excluded child")
+
+	run(t, o, src+"/q/n0000000007", src+"/p/n0000000007", (*treecopy.Mirror).Copy)
+	assert.Equal(t, "/p/0000000008", enqueue(t, c, "/p/"), "after a sequential root")
+
+	other, addr := startServer(t)
+	require.NoError(t, other.Delete(t.Context(), enqueue(t, other, "/"), client.AnyVersion))
+	run(t, o, addr, src+"/all", (*treecopy.Mirror).Copy)
+	assert.Equal(t, "/all/0000000001", enqueue(t, c, "/all/"), "after the only child of /")
+}
+
+func TestCopyAdvancesManyCountersByManySteps(t *testing.T) {
+	c, addr := startServer(t)
+	createNodes(t, c, "/s")
+	for range 5 {
+		queue := enqueue(t, c, "/s/")
+		consume(t, c, queue, 130)
+	}
+	p, _ := run(t, treecopy.Options{}, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
+	assert.EqualValues(t, 5, p.CountersAdvanced)
+}
+
+func TestRestoredItemWithAHighNumberAdvancesItsQueue(t *testing.T) {
+	const item = "/q/n0000150000"
+	l := znode.NewLoader(znode.Options{})
+	require.NoError(t, l.AddACL(1, savedACL))
+	require.NoError(t, l.AddNode("", nil, 1, &proto.StatPersisted{}))
+	require.NoError(t, l.AddNode("/q", nil, 1, &proto.StatPersisted{Cversion: 200_000}))
+	require.NoError(t, l.AddNode(item, nil, 1, &proto.StatPersisted{}))
+	saved, err := l.Finish(1)
+	require.NoError(t, err)
+	c, addr := startServer(t)
+	createNodes(t, c, "/q")
+	steps := restore(t, treecopy.Options{DryRun: true}, treecopy.Saved{Tree: saved}, item, addr+item)
+	assert.Equal(t, "counter /q,create "+item, steps)
 }

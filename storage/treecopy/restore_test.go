@@ -82,6 +82,7 @@ func TestRestoreZnodes(t *testing.T) {
 	acl, _, err := c.ACL(t.Context(), "/p")
 	require.NoError(t, err)
 	assert.Equal(t, fmt.Sprint(savedACL), fmt.Sprint(acl), "the ACL of the parent")
+	assert.Equal(t, acl, s.ACL("/p"))
 
 	assert.Equal(t, "/p/a/n0000000042", enqueue(t, c, "/p/a/n"), "the next item")
 	require.NoError(t, c.DeleteAll(t.Context(), []string{"/p/a/b", "/p/a/c"}))
