@@ -122,6 +122,7 @@ func TestExcludedNodesNeedNoPermission(t *testing.T) {
 	c, addr := startServer(t)
 	createNodes(t, c, "/s=", "/s/private=", "/d=", "/d/x=", "/d/x/private=", "/d/x/y=")
 	setACL(t, c, "/s/private", anyoneMay(proto.PermWrite))
+	setACL(t, c, "/d/x/private", anyoneMay(proto.PermWrite))
 	o := treecopy.Options{Delete: true, Exclude: []string{"private"}}
 	p, failed := run(t, o, addr+"/s", addr+"/d", (*treecopy.Mirror).Copy)
 	assert.Empty(t, failed)

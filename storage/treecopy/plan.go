@@ -260,15 +260,16 @@ func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]chang
 	includeLeased := m.o.Destination.Etcd && m.o.Ephemerals
 	err := m.walk(ctx, m.dst, paths, false, func(v *visit) (bool, error) {
 		selected, descend := m.filter.selects(v.path)
-		if !selected && !descend && !m.o.Destination.Etcd {
-			for path := v.path; path != "/"; path = parent(path) {
+		if !selected && !descend {
+			for path := v.path; path != "/" && !m.o.Destination.Etcd; path = parent(path) {
 				spared[path] = true
 			}
+			return false, nil // even if it is unreadable
 		}
 		// The last comparison of Follow reports only nodes that the source has had.
 		_, copied := m.known[v.path]
 		if !copied && !m.wantsExtras() {
-			return m.o.Destination.Etcd || (descend && !selected), nil
+			return m.o.Destination.Etcd || !selected, nil
 		}
 		if v.err != nil {
 			m.fail(v.path, v.err)
@@ -277,7 +278,7 @@ func (m *Mirror) planExtraSubtrees(ctx context.Context, paths []string) ([]chang
 		if d := v.dst; selected && d != nil && !d.noKey && (!d.ephemeral || includeLeased) {
 			found = append(found, change{kind: remove, path: v.path, version: d.version, czxid: d.czxid})
 		}
-		return selected || descend, nil
+		return true, nil
 	})
 	found = slices.DeleteFunc(found, func(c change) bool { return spared[c.path] })
 	// Reverse order puts children first: a child's path begins with its parent's.
