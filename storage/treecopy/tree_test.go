@@ -188,6 +188,7 @@ func TestStoppedImportLeavesNoTemporaryACL(t *testing.T) {
 		"/recreated":   {recreate, "/a", "", client.OpenACL()},
 		"/shared":      {share, "/a", "", savedACL},
 		"/next-is-set": {set, "/b", "secret", planLocalReader},
+		"/next-is-new": {recreate, "/b", "secret", planLocalReader},
 	} {
 		createNodes(t, c, root, root+"/a", root+"/b", root+"/c")
 		p, err := treecopy.NewPlan(t.Context(), c, root, nodes, treecopy.PlanOptions{})

@@ -30,13 +30,14 @@ func (z *zkStore) write(ctx context.Context, changes []change, done outcome) err
 	return nil
 }
 
-// batchLength returns how many changes fit into the next transaction.
+// batchLength returns how many changes fit into the next transaction. Those of the first node stay
+// together.
 func (z *zkStore) batchLength(changes []change) (n int) {
 	for size := 0; n < min(len(changes), batchOps); n++ {
 		size += len(z.root) + changes[n].size()
 		// An import may stop after any batch, which must not leave temporary ACLs on other nodes.
 		isAlone := z.guarded && (changes[n].protection != nil || changes[0].protection != nil)
-		if n > 0 && (size > z.batch || isAlone) {
+		if changes[n].path != changes[0].path && (size > z.batch || isAlone) {
 			break
 		}
 	}
