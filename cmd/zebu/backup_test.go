@@ -22,6 +22,9 @@ func TestBackupAndRestoreUsage(t *testing.T) {
 		"backup 127.0.0.1:1 dir --etcd-user secret":  "expected USER:PASSWORD",
 		"backup 127.0.0.1:0 dir --keep -1":           "--keep",
 		"backup 127.0.0.1:0 dir --snapshot-every 1h": "needs --follow",
+
+		"backup 127.0.0.1:0 dir --upload s3://b --upload-every 5s": "--upload-every needs --follow",
+
 		"restore":                       "expected DIR",
 		"restore dir":                   "use --old, --seen-epoch or --new-clients",
 		"restore dir --seen-revision 5": "needs --seen-epoch",

@@ -109,5 +109,7 @@ func TestEndSessionAppliesTheChroot(t *testing.T) {
 		require.NoError(t, err)
 		out, _ := run(t, "end-session", "--dry-run", "--server", server+root, "/controller")
 		assert.Contains(t, out, "Session "+owner.SessionID().String()+" would expire")
+		assert.Regexp(t, `Client: 127\.0\.0\.1:\d+[^;]*\nNothing was changed`, out)
 	}
+	expectUsageError(t, "session", "end-session", "--server", server, "controller")
 }

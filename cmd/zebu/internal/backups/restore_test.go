@@ -11,8 +11,11 @@ import (
 func TestNewEtcdDirAcceptsTheFileInEtcdsPlace(t *testing.T) {
 	dir := t.TempDir()
 	member := filepath.Join(dir, "member")
-	require.NoError(t, os.Mkdir(member, 0o700))
 	_, err := NewEtcdDir(dir)
+	require.NoError(t, err)
+
+	require.NoError(t, os.Mkdir(member, 0o700))
+	_, err = NewEtcdDir(dir)
 	require.ErrorContains(t, err, "has the data of a member")
 
 	require.NoError(t, os.Remove(member))

@@ -18,6 +18,7 @@ import (
 	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
 	"zebu/test/harness/tooltest"
+	"zebu/test/harness/wait"
 )
 
 // proxyOf answers in turn as each of the first n members.
@@ -101,5 +102,29 @@ func TestFileOfRunningServerComesFirst(t *testing.T) {
 		proc := fstest.MapFS{"7/cmdline": {Data: []byte(command)}}
 		assert.Equal(t, want, chooseFile([]string{leftover, used}, proc),
 			"with the process %q", command)
+	}
+}
+
+// The balancer's host is not that of a member whose own line has 0.0.0.0.
+func TestHostBehindBalancerComesFromAnotherMember(t *testing.T) {
+	own, named, second := member(1, 1, ""), member(1, 1, ""), member(2, 2, "")
+	own.Host, named.Host = "0.0.0.0", "127.0.0.2"
+	for want, lines := range map[string][]memberinfo.Member{
+		named.Host: {named, second},
+		own.Host:   {second},
+	} {
+		var roster atomic.Pointer[memberinfo.Roster]
+		roster.Store(&memberinfo.Roster{Self: 1, Members: []memberinfo.Member{own, second}})
+		balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(roster.Load())
+		}))
+		t.Cleanup(balancer.Close)
+		s := &search{Target: newTarget(t, Options{Servers: []string{balancer.URL}})}
+		s.contacts = []*contact{s.identify(t.Context(), s.names[0])}
+		s.chooseEnsemble(t.Context())
+		roster.Store(&memberinfo.Roster{Self: 2, Members: lines})
+		// On a busy machine, the sampling can end before its first response.
+		wait.Until(t, "the balancer", func() bool { return len(s.removeBalancers(t.Context())) > 0 })
+		assert.Equal(t, want, s.members.Member(1).Host)
 	}
 }

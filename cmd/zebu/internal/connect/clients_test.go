@@ -61,3 +61,42 @@ func TestConnectionsOfZooKeeper(t *testing.T) {
 		assert.Equal(t, isOwn, err == nil, "%v", err)
 	}
 }
+
+func TestAdminServerIsNotAlwaysGuessed(t *testing.T) {
+	client := tooltest.FakeServer(t, tooltest.Words{})
+	admin := connectionsServer(t, portOf(client), "")
+	target := newTarget(t, Options{Servers: []string{admin}})
+	apache := &Member{Client: client, isApache: true}
+	require.NotEmpty(t, target.guessCommandsURL(t.Context(), apache))
+	assert.Empty(t, target.guessCommandsURL(t.Context(), &Member{Client: client}), "zebu")
+	target.wantsTLS, target.names[0].plainAdmin = true, false
+	assert.Empty(t, target.guessCommandsURL(t.Context(), apache), "plain HTTP despite TLS")
+}
+
+func TestFailureOfAdminServerIsNoEmptyList(t *testing.T) {
+	for body, status := range map[string]int{
+		`{}`: http.StatusOK,
+		`{"command": "connections", "error": "not serving"}`: http.StatusOK,
+		`{"command": "connections"}`:                         http.StatusNotFound,
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			fmt.Fprint(w, body)
+		}))
+		t.Cleanup(s.Close)
+		m := &Member{Admin: s.URL, Commands: defaultCommands}
+		_, err := newTarget(t, Options{Servers: []string{s.URL}}).Connections(t.Context(), m)
+		assert.ErrorAs(t, err, new(*AccessError), body)
+	}
+}
+
+func TestEmptyListDiffersFromNoResponse(t *testing.T) {
+	ask := func(response string) error {
+		client := tooltest.FakeServer(t, tooltest.Words{"wchp": response})
+		target := newTarget(t, Options{Servers: []string{client}})
+		_, err := target.Watches(t.Context(), &Member{Client: client})
+		return err
+	}
+	assert.NoError(t, ask("\n"))
+	assert.ErrorContains(t, ask(""), "without a response")
+}

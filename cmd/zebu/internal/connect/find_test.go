@@ -120,6 +120,7 @@ func TestFindZooKeeper(t *testing.T) {
 	require.Len(t, m, 4)
 	assert.EqualValues(t, 1, m[0].ID)
 	assert.Equal(t, leader, m[1].Client)
+	assert.True(t, m[0].isApache)
 	assert.Equal(t, down, m[2].Unconfirmed)
 	assert.False(t, m[2].MayBeUp)
 	assert.Contains(t, m[3].NoClient, "unknown")
@@ -140,4 +141,16 @@ func TestFlagsComeBeforeVariables(t *testing.T) {
 	o.TLS.Cert, o.Local.File = "flag", "zoo.cfg"
 	o.ReadVariables()
 	assert.Equal(t, "[] [flag] {CACERT flag  --}", fmt.Sprint(o.Servers, o.Auth, o.Files()))
+}
+
+// A named server that is down cannot say which member it is.
+func TestHostIdentifiesAMemberThatHasItAlone(t *testing.T) {
+	for otherHost, want := range map[string]bool{"127.0.0.1": false, "127.0.0.2": true} {
+		lines := []memberinfo.Member{member(1, 1, ""), member(2, 2, "")}
+		lines[1].Host = otherHost
+		s := &search{Target: new(Target), members: &memberinfo.Roster{Members: lines}}
+		named := &contact{Member: Member{Client: "127.0.0.1:9"}, host: "127.0.0.1"}
+		first := &contact{line: lines[0], host: lines[0].Host}
+		assert.Equal(t, want, s.isSame(t.Context(), named, first), otherHost)
+	}
 }

@@ -98,3 +98,20 @@ func TestGroupWritableSettingsAreNotProtected(t *testing.T) {
 		}
 	}
 }
+
+func TestUntrustedProcessCannotHideLeftoverWithALink(t *testing.T) {
+	leftover, link := zoocfg.Write(t, t.TempDir(), ""), t.TempDir()+"/zoo.cfg"
+	require.NoError(t, os.Symlink(leftover, link))
+	proc := fakeProc(t, 54321, "/", "/", "zebu server "+link)
+	assert.NotContains(t, serverArguments(os.DirFS(proc), leftover), link)
+}
+
+func TestServerOfAnotherUserHasTheFileThatItNames(t *testing.T) {
+	if os.Geteuid() == 0 {
+		t.Skip("root sees the files of all processes")
+	}
+	file, process := zoocfg.Write(t, t.TempDir(), ""), t.TempDir()
+	require.NoError(t, os.Mkdir(process+"/root", 0))
+	got, _ := resolveFor(process, file)
+	assert.Equal(t, file, got)
+}

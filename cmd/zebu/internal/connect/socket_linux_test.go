@@ -2,6 +2,7 @@ package connect
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -23,6 +24,10 @@ func serveSocket(t *testing.T, addr string, ports memberinfo.Ports) {
 	require.NoError(t, err)
 	answer := func(w http.ResponseWriter, r *http.Request) {
 		assert.Empty(t, r.Header.Get("Authorization")+r.Header.Get("Zebu-Etcd-User"))
+		if r.URL.Path == "/commands/connections" {
+			fmt.Fprint(w, `{"command": "connections", "connections": [{"session_id": 3}]}`)
+			return
+		}
 		self := memberinfo.Member{Announced: true, Ports: ports}
 		_ = json.NewEncoder(w).Encode(memberinfo.Roster{Members: []memberinfo.Member{self}})
 	}
@@ -84,4 +89,36 @@ func TestNamedAdminServerIsAskedAtItsSocket(t *testing.T) {
 	assert.Equal(t, "local://"+addr, socket(own))
 	assert.Empty(t, socket(own, "digest:a:b"))
 	assert.Empty(t, socket(tunnel))
+}
+
+func TestSocketListsClientsIfAdminServerRefuses(t *testing.T) {
+	addr, admin := tooltest.FakeServer(t, tooltest.Words{}), connectionsServer(t, "", "other")
+	serveSocket(t, addr, memberinfo.Ports{Client: addr})
+	target := newTarget(t, Options{Servers: []string{addr}, Auth: []string{"digest:a:b"}})
+	m := &Member{Client: addr, Admin: admin, Commands: defaultCommands}
+	r, err := target.Connections(t.Context(), m)
+	require.NoError(t, err)
+	assert.EqualValues(t, 3, r.All()[0].Session)
+}
+
+func TestUnnamedMemberIsAskedAtItsSocket(t *testing.T) {
+	addr := tooltest.FakeServer(t, tooltest.Words{})
+	serveSocket(t, addr, memberinfo.Ports{Client: addr})
+	for _, c := range []*contact{
+		{Member: Member{Client: addr}},
+		{line: memberinfo.Member{Heard: true, Ports: memberinfo.Ports{SecureClient: addr}}},
+	} {
+		c.host, c.nearby = hostOf(addr), true
+		s := &search{Target: newTarget(t, Options{Servers: []string{addr}}), contacts: []*contact{c}}
+		s.chooseSockets(t.Context())
+		assert.Equal(t, "local://"+addr, c.Socket)
+	}
+}
+
+func TestTunnelWithTheSamePortIsNotTheLocalServer(t *testing.T) {
+	s := &search{Target: new(Target)}
+	for own, want := range map[string]bool{"0.0.0.0:9": true, "127.0.0.1:9": true, "127.0.0.2:9": false} {
+		r := &memberinfo.Roster{Self: 1, Members: []memberinfo.Member{member(1, 1, own)}}
+		assert.Equal(t, want, s.hasAdminServer(t.Context(), r, "http://127.0.0.1:9"), own)
+	}
 }

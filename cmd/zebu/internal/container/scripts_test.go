@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"google.golang.org/grpc"
 
+	"zebu/conf/etcdflags"
 	"zebu/internal/client/fourletter"
 	"zebu/test/harness/certstest"
 	"zebu/test/harness/freeport"
@@ -181,4 +182,15 @@ func TestNewPodsAreNoQuorumWithoutTheFirst(t *testing.T) {
 	require.NoError(t, err)
 	defer election.Close()
 	<-done
+}
+
+// Only the server can tell whether it can convert that data, so the pod waits for no other one.
+func TestPodWithDataOfEtcdStarts(t *testing.T) {
+	root := t.TempDir()
+	c, out := newContainer(t, root, "A=1", "/etcd/member/snap/db")
+	flags := &etcdflags.Flags{Name: "b", DataDir: root + "/etcd"}
+	flags.InitialCluster = types.URLsMap{"a": nil, "b": nil}
+	p := &etcdPod{container: c, flags: flags, peers: new(etcdPeers)}
+	require.NoError(t, p.admit(t.Context()))
+	assert.Contains(t, out.String(), "the volume has etcd's data")
 }

@@ -18,6 +18,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
 	"zebu/internal/sys/exit"
+	"zebu/internal/text/ui"
 	"zebu/proto"
 	"zebu/storage/treecopy"
 )
@@ -119,4 +120,49 @@ func TestAdviceKeepsACLsAndQuotas(t *testing.T) {
 	assert.NotContains(t, copyHint(proto.ErrInvalidACL), "--acl=open")
 	assert.Contains(t, summaryText(Summary{Progress: treecopy.Progress{Quotas: true}}),
 		"has quotas")
+}
+
+func TestStepHasTheExactPath(t *testing.T) {
+	for _, c := range []struct {
+		job        Job
+		path, want string
+	}{
+		{Job{}, "/a b", "create   /a b"},
+		{Job{}, "/a\nb", `create   "/a\nb"`},
+		{Job{}, "/\xff", `create   "/\xff"`},
+		{Job{Restore: new(Restore)}, "/a b", `create   "/a b"`},
+		{Job{JSON: true}, "/a\nb", `{"what":"create","path":"/a\nb"}`},
+		{Job{JSON: true}, "/\xff", `{"what":"create","path":"\"/\\xff\""}`},
+	} {
+		var out strings.Builder
+		c.job.out, c.job.progress = &out, ui.NewProgress(&out)
+		c.job.printStep(treecopy.Step{What: "create", Path: c.path})
+		assert.Equal(t, c.want+"\n", out.String())
+	}
+}
+
+func TestFailedNodeIsNamed(t *testing.T) {
+	var out strings.Builder
+	j := Job{Restore: new(Restore), progress: ui.NewProgress(&out)}
+	j.warn("/a", proto.ErrNoAuth)
+	assert.Regexp(t, "^zebu: /a: .* with --auth", out.String())
+}
+
+func TestResultOfKeptNodes(t *testing.T) {
+	for _, c := range []struct {
+		follow      bool
+		differences int64
+		want        string
+	}{
+		{false, 0, `"result":"incomplete"`},
+		{false, 2, `"result":"different"`},
+		{true, 0, `"result":"done"`},
+		{true, 2, "2 differences remain"},
+	} {
+		var out strings.Builder
+		j := Job{Follow: c.follow, JSON: true, out: &out, progress: ui.NewProgress(&out)}
+		err := j.finish(t.Context(), treecopy.Progress{Kept: 1, Differences: c.differences}, nil)
+		assert.Contains(t, out.String(), c.want)
+		assert.Equal(t, c.follow && c.differences == 0, err == nil, "%+v: %v", c, err)
+	}
 }

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"context"
+	"fmt"
 	"net"
 	"os"
 	"testing"
@@ -11,9 +13,11 @@ import (
 
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
 	"zebu/test/harness/level"
 	"zebu/test/harness/peertest"
+	"zebu/test/harness/tooltest"
 )
 
 func TestMain(m *testing.M) { os.Exit(peertest.RunTests(m)) }
@@ -74,4 +78,47 @@ func TestCollect(t *testing.T) {
 		requireFinding(t, collect(limited), treeTooLarge, "limit of 3")
 		requireFinding(t, collect(wrong), notRead, "session")
 	}
+}
+
+// Few watches cannot be a finding, and a list of many blocks the server's writes.
+func TestWatchesAreListedOnlyIfUsefulAndCheap(t *testing.T) {
+	for _, c := range []struct {
+		watches                 int
+		allowed, listed, failed bool
+	}{
+		{watches: maxWatchers - 1, allowed: true},
+		{watches: maxWatchers, allowed: true, listed: true},
+		{watches: maxWatchers, failed: true},
+		{watches: maxListedWatches, allowed: true, listed: true},
+		{watches: maxListedWatches + 1, allowed: true, failed: true},
+	} {
+		words := tooltest.Words{
+			"mntr": fmt.Sprintf("zk_watch_count\t%d\n", c.watches),
+			"conf": "tickTime=2000\n",
+		}
+		if c.allowed {
+			words["wchp"] = "/a\n\t0x1\n"
+		}
+		s := &Server{Addr: tooltest.FakeServer(t, words)}
+		target, err := (&connect.Options{Servers: []string{s.Addr}, Timeout: time.Minute}).Target()
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if s.settings != nil { // only the session follows conf, and this server has none
+				cancel()
+			}
+			return target.Dial(ctx, network, addr)
+		}
+		collector := Collector{Dial: dial, Timeout: time.Minute}
+		collector.collectServer(ctx, &State{Target: target}, s)
+		cancel()
+		assert.Equal(t, c.listed, len(s.watchers) > 0, "%+v", c)
+		assert.Equal(t, c.failed, s.failures[watchChecks] != nil, "%+v", c)
+	}
+}
+
+func TestServerThatSendsNoTimeHasNoClockOffset(t *testing.T) {
+	addr := tooltest.FakeServer(t, tooltest.Words{memberinfo.Word: "{}"})
+	c := Collector{Dial: new(net.Dialer).DialContext, Timeout: time.Minute}
+	assert.Nil(t, c.askClock(t.Context(), &Server{Addr: addr, Version: "zebu 0.9.0"}))
 }

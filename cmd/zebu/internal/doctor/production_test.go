@@ -17,6 +17,13 @@ func TestChecklist(t *testing.T) {
 	}
 	for want, change := range map[string]func(*State){
 		"server 2: forceSync is no": func(s *State) { s.starts = recorded("forceSync") },
+		"server 2: skipACL is yes": func(s *State) {
+			s.starts = recorded("skipACL")
+			s.Servers[0].metrics["etcd_debugging_mvcc_compact_revision"] = "7"
+		},
+		"server 2: " + checklist.Decode(checklist.CompactionKey)[0].Problem: func(s *State) {
+			s.starts = recorded(checklist.CompactionKey)
+		},
 		"zoo.cfg: skipACL is yes":   func(s *State) { s.Unfit = checklist.Decode("skipACL") },
 		"b: dataDir is a temporary": func(s *State) { s.Servers[1].settings["dataDir"] = "/tmp/zk" },
 		"servers 1 and 3 both run on zk": func(s *State) {

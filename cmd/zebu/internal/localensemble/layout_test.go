@@ -4,15 +4,18 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
+	"zebu/internal/security/certs"
 	"zebu/internal/sys/exit"
 	"zebu/proto"
 	"zebu/test/harness/freeport"
+	"zebu/test/harness/must"
 )
 
 // newLayout returns a layout with free ports.
@@ -125,6 +128,10 @@ func TestLayoutWithAdminServers(t *testing.T) {
 			assert.Equal(t, loopback, a.Addr.Host, "%+v", l)
 			assert.Equal(t, last, a.Addr.Port, "%+v", l)
 			assert.Equal(t, tls, a.ForceHTTPS, "%+v", l)
+			assert.Equal(t, conf.AnonymousAuto, a.Anonymous, "%+v", l)
+			assert.Equal(t, tls, c.SSL.ClientAuth == certs.Want, "%+v", l)
+			login := strings.TrimSpace(string(must.Get(os.ReadFile(l.passwordFile))(t)))
+			assert.Equal(t, c.Auth.DigestID(strings.TrimPrefix(login, "digest:")), c.Auth.SuperDigest)
 			if c.Etcd.Addr.Port != last-voters {
 				t.Errorf("%+v: etcd API on %v, want the port %d", l, c.Etcd.Addr, last-voters)
 			}
@@ -141,4 +148,18 @@ func TestLayoutKeepsCertificates(t *testing.T) {
 	}
 	next.observers++
 	assert.False(t, next.hasCerts(), "a new observer would get no certificate")
+}
+
+func TestLayoutWithTLSNeedsCertificatesOfClients(t *testing.T) {
+	l := &layout{dir: t.TempDir(), voters: 1, base: 20000, tls: true}
+	require.NoError(t, l.write())
+	c := must.Get(conf.Load(conf.Options{File: l.config(1)}))(t)
+	assert.Equal(t, certs.Need, c.SSL.ClientAuth)
+	assert.FileExists(t, c.Etcd.TrustedCAFile)
+}
+
+func TestLayoutRefusesABadPasswordFile(t *testing.T) {
+	l := &layout{dir: t.TempDir(), voters: 1, base: 20000, admin: true}
+	require.NoError(t, os.WriteFile(filepath.Join(l.dir, "super.auth"), []byte("x"), 0o600))
+	assert.ErrorContains(t, l.write(), "super.auth")
 }

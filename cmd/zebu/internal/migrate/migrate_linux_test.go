@@ -19,9 +19,11 @@ import (
 	"zebu/cmd/zebu/internal/statusreport"
 	"zebu/conf"
 	"zebu/internal/monitor/status"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/text/ui"
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/storage/filenames"
 	"zebu/storage/timetravel/timetraveltest"
 	"zebu/test/harness/level"
 )
@@ -359,4 +361,46 @@ func TestManualStepsHideSecrets(t *testing.T) {
 		assert.Contains(t, m.read("/zoo.cfg.options"), "=4000000\n-D"+define+"\n")
 		assert.Empty(t, copies())
 	}
+}
+
+func TestSpaceForTheCopyIncludesTheData(t *testing.T) {
+	m := newSimulated(t)
+	m.append("/data/version-2/log.1", strings.Repeat("x", 1<<16))
+	e := examination{plan: plan{Copy: m.root + "/copies", Dirs: []string{m.root + "/data"}}}
+	e.checkSpace()
+	assert.Positive(t, e.dataBytes)
+}
+
+func TestRelativePathWorksInTheServersDirectory(t *testing.T) {
+	m := newSimulated(t)
+	m.process.workDir = m.root
+	m.append("/zoo.cfg", "dataLogDir=data")
+	t.Chdir(m.root)
+	m.expect(Options{DryRun: true}, "Verdict:   ready")
+}
+
+func TestManualStepsFailWithoutTheirOptions(t *testing.T) {
+	m := newSimulated(t)
+	m.process.unit, m.process.Define = "ssh.service", []string{"forJaas=SECRET"}
+	j := job{Options{Out: ui.Results{W: io.Discard}, CopyTo: m.root, DryRun: true}, m, m.root + "/missing"}
+	assert.ErrorContains(t, j.begin(t.Context(), &m.process, nil, nil), "save the -D options")
+}
+
+func TestUndoRefusesAnIncompleteHistory(t *testing.T) {
+	m := newSimulated(t)
+	p := plan{Config: m.process.config, Version: "3.9.5"}
+	require.NoError(t, p.checkDataForZooKeeper())
+	data := timetraveltest.New(t)
+	data.Create(1, "/a", false)
+	data.Skip(1)
+	data.Create(1, "/b", false)
+	require.NoError(t, os.CopyFS(m.root+"/data", os.DirFS(data.Path)))
+	assert.ErrorContains(t, p.checkDataForZooKeeper(), "would vote with it")
+
+	// While zebu runs, only its marker can be read.
+	held, err := vfs.OS.Lock(m.root + "/data/version-2/" + filenames.Lock)
+	require.NoError(t, err)
+	defer held.Close()
+	m.append("/data/version-2/"+filenames.Incomplete, "")
+	assert.ErrorContains(t, p.checkDataForZooKeeper(), "would vote with it")
 }

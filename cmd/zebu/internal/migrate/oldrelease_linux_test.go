@@ -64,6 +64,7 @@ func TestBehaviourOfOldReleases(t *testing.T) {
 			assert.Equal(t, slices.Contains(want, text), strings.Contains(out, text), "%s: %s", version, text)
 		}
 		assert.Equal(t, want != nil, strings.Contains(m.read("/zoo.cfg.options"), "-Dzebu.exists.skipACL=true"), version)
+		assert.Equal(t, is34(version), strings.Contains(m.read("/zoo.cfg.options"), wordsKey), version)
 	}
 }
 
@@ -111,6 +112,8 @@ func TestUndoRefusesWhatTheOldReleaseCannotJoin(t *testing.T) {
 		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\n", "needs serverCnxnFactory="},
 		{"3.8.0", "/zoo.cfg", "ssl.trustStore.location=/\n", "ssl.trustStore.location is a directory"},
 		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\n", "netty-codec.jar"},
+		{"3.8.0", "/zoo.cfg", "secureClientPort=2281\nserverCnxnFactory=" +
+			strings.Replace(nettyFactory, "Netty", "NIO", 1), "needs serverCnxnFactory="},
 		{"3.8.0", "/zoo.cfg", "ssl.trustStore.location=/ca.crt\n", "set ssl.trustStore.type"},
 		{"3.8.0", "/zoo.cfg", "ssl.quorum.keyStore.location=/a.pfx\n", "quorum.keyStore.type"},
 		{"3.8.0", "/zoo.cfg", "ssl.keyStore.location=/a.pem\nssl.keyStore.keyLocation=/tls.key\n",
@@ -348,4 +351,38 @@ func TestRefuses345(t *testing.T) {
 	_, hosts := startHosts(t, "3.4.5", 1)
 	hosts[0].expect(Options{}, "Migrate offline")
 	hosts[0].systemd.requireOnly(zooKeeper)
+}
+
+func TestWordsStayAllowedOnlyWithoutAWhitelist(t *testing.T) {
+	for _, tt := range []struct {
+		version, line string
+		want          bool
+	}{
+		{"3.5.2", "", true},
+		{"3.5.3", "", false},
+		{"3.4.14", wordsKey + "=srvr\n", false},
+	} {
+		m := newSimulated(t)
+		m.append("/zoo.cfg", tt.line)
+		e := examination{plan: plan{Config: m.process.config, Version: tt.version}}
+		e.cfg = must.Get(e.load())(t)
+		e.keepWords()
+		assert.Equal(t, tt.want, len(e.Define) > 0, "%+v", tt)
+	}
+}
+
+func TestSettingsThatDoNotPreventAnUndo(t *testing.T) {
+	m := newSimulated(t)
+	base := m.read("/zoo.cfg")
+	for lines, version := range map[string]string{
+		"secureClientPort=2281":                                      "3.4.14",
+		"maxCnxns=0x10":                                              "3.5.9",
+		"ssl.server.trustStore.location=/":                           "3.9.5",
+		"metricsProvider.ssl.keyStore.location=/a.keystore":          "3.9.5",
+		"ssl.trustStore.location=/dev/null\nssl.trustStore.type=PEM": "3.8.0",
+	} {
+		m.setConfig(base + lines)
+		p := plan{Config: m.process.config, Version: version}
+		assert.NoError(t, p.checkSettingsForZooKeeper(), lines)
+	}
 }

@@ -165,3 +165,18 @@ func TestKilledUndoOfTwoUnits(t *testing.T) {
 		m.requireOnly(zooKeeper)
 	}
 }
+
+func TestDropInWaitsForTheDiskBehindALink(t *testing.T) {
+	plain, linked, disk := t.TempDir(), t.TempDir(), t.TempDir()
+	require.NoError(t, os.Mkdir(filenames.Dir(plain), 0o700))
+	require.NoError(t, os.Symlink(disk, filenames.Dir(linked)))
+	p := plan{Config: "/etc/zoo.cfg", Dirs: []string{plain, linked, plain + "/missing"}}
+	assert.Equal(t, []string{"/etc", plain, linked, plain + "/missing", disk}, p.neededPaths())
+}
+
+// The options are beside the name with which the server is started.
+func TestLinkToZooCfgIsNotResolved(t *testing.T) {
+	m := newSimulated(t)
+	require.NoError(t, os.Symlink("zoo.cfg", m.root+"/link.cfg"))
+	assert.Equal(t, m.root+"/link.cfg", resolve(m.root, "data/../link.cfg"))
+}

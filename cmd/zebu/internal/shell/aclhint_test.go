@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/client"
+	"zebu/proto"
 	"zebu/zebutest"
 )
 
@@ -32,4 +34,9 @@ create /hidden x sasl:kafka:cdrwa
 		assert.Contains(t, got.err, "CLIENT_JVMFLAGS", line)
 		assert.Equal(t, addauthMayHelp, strings.Contains(got.err, "addauth"), "%s: %s", line, got.err)
 	}
+}
+
+func TestNoAuthWithoutAPathKeepsItsHint(t *testing.T) {
+	c := &call{zk: new(client.Client)}
+	assert.Equal(t, proto.ErrNoAuth, c.withACLHint(t.Context(), proto.ErrNoAuth))
 }

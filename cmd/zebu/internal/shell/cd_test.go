@@ -17,6 +17,7 @@ func TestCdAndRm(t *testing.T) {
 		{"cd /app\ncd\nget app\ncd ../..\nget app", "root\nroot\n", 0},
 		{"cd /app\nset b data\nget b", "data\n", 0},
 		{"cd /none", "", ExitNoNode},
+		{"cd /app\ncreate a\nget a", "one\n", 0},
 		{"rm -r app", "", ExitUsage},
 		{"cd /app\ncd none\nrm b", "", ExitNoNode},
 		{"cd /app\nconnect " + o.Server + "/app\nrm b", "", ExitUsage},

@@ -82,6 +82,7 @@ func TestCommands(t *testing.T) {
 		{"set: bad base64", "set -b /app/b ???", "", "not base64", ExitUsage},
 		{"set: version", "set -v 7 /app/b new", "", "version No is not valid : /app/b\n  It has been changed", ExitConflict},
 		{"set: no number", "set -v x /app/b new", "", "expected a whole number", ExitUsage},
+		{"set: two versions", "set -v 7 -v 0 /app/b new\nget /app/b", "new", "", 0},
 		{"set: no data", "set /app/b", "", "Usage: set", ExitUsage},
 		{"dash data", "set /app/b -5", "", "put -- before it", ExitUsage},
 		{"dash data after --", "set -- /app/b -5\nget /app/b", "-5", "", 0},
@@ -108,6 +109,10 @@ func TestCommands(t *testing.T) {
 		{"sync", "sync /", "Sync is OK", "", 0},
 		{"count", "getAllChildrenNumber /app", "4", "", 0},
 		{"getAcl -s", "getAcl -s /app", "'world,'anyone\n: cdrwa\ncZxid(.|\n)*", "", 0},
+		{"getAcl -s in JSON", "getAcl -s /app -o json", `.*"stat":.*`, "", 0},
+		{"getAcl of nothing", "getAcl /none", "", "Node does not exist: /none", ExitNoNode},
+		{"setAcl: quotes", `setAcl /app -v 0 --add '"ip:::1:r"' -o json`, `{"changed":1,"nodes":1,"path":"/app"}`, "", 0},
+		{"setAcl: failure in JSON", "setAcl /app world:anyone:r\nsetAcl /app --add ip:::1:r -o json", "", "Insufficient permission", ExitPermission},
 		{"setAcl", "setAcl /app/a world:anyone:r\nset /app/a x", "", "Insufficient permission : /app/a\n  Use getAcl /app/a to see", 0 + ExitPermission},
 		{"setAcl -R", "setAcl -R /app world:anyone:ra\ngetAcl /app/a/x", "'world,'anyone\n: ra", "", 0},
 		{"addauth", "addauth digest joe:pw\ncreate /app/j x auth::r\ngetAcl /app/j\nwhoami", "'digest,'joe:x\n: r\nAuth scheme: User\n(ip: 127.0.0.1\ndigest: joe|digest: joe\nip: 127.0.0.1)", "", 0},
@@ -120,6 +125,7 @@ func TestCommands(t *testing.T) {
 		{"quota above another", "setquota -n 5 /app/a\nsetquota -n 50 /app", "", "/app has a child /app/a which has a quota", ExitUsage},
 		{"quota of nothing", "setquota -n 5 /none", "", "/none does not exist.", ExitNoNode},
 		{"quota of the quotas", "setquota -n 5 /zookeeper/quota", "", "cannot set a quota under", ExitUsage},
+		{"quota denied", "setAcl /zookeeper/quota world:anyone:ra\nsetquota -n 5 /app", "", "Insufficient permission", ExitPermission},
 		{"quota 0", "setquota -n 0 /app", "", "must be greater than zero", ExitUsage},
 		{"no quota", "listquota /app", "", "quota for /app does not exist.", ExitNoNode},
 		{"delete no quota", "delquota /app", "", "Quota does not exist for /app", ExitNoNode},
@@ -175,6 +181,10 @@ func TestCommands(t *testing.T) {
 		{"diff", "create /two root\ncreate /two/a other\ncreate /two/n\ndiff /app /two", "~ /a\n- /a/x\n- /b\n\\+ /n\n- /with space", "", ExitNo},
 		{"diff of the same", "diff /app /app", "", "", 0},
 		{"diff with nothing", "diff /app", "", "expected a second path", ExitUsage},
+		{"diff of nothing", "diff /none /app", "", "Node does not exist: /none", ExitNoNode},
+		{"diff of a protected node", "create /two\ncreate /two/a\nsetAcl /app/a world:anyone:a\ndiff /app /two", "", "Insufficient permission : /app/a", ExitPermission},
+		{"export of nothing", "export /none", "", "Node does not exist: /none", ExitNoNode},
+		{"import: negative steps", "import -counter-steps -1 file", "", "must not be negative", ExitUsage},
 		{"-o json", "ls /app -o json", `{"path":"/app","children":\["a","b","with space"\]}`, "", 0},
 		{"-o nonsense", "ls /app -o xml", "", "expected json or text", ExitUsage},
 	} {
@@ -556,4 +566,25 @@ func FuzzDecodeExport(f *testing.F) {
 			}
 		}
 	})
+}
+
+// fullWriter fails, as a full disk does.
+type fullWriter struct{}
+
+func (fullWriter) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
+
+func TestLostOutputIsAFailure(t *testing.T) {
+	o := startWithTree(t)
+	for _, command := range []string{"ls -R /app/b", "import -"} {
+		o.In, o.Out, o.Err = strings.NewReader(exportOf(1, 1)), fullWriter{}, io.Discard
+		o.Command = strings.Fields(command)
+		assert.Equal(t, ExitFailed, Run(t.Context(), o), command)
+	}
+}
+
+func TestDiffWithMissingRemoteTree(t *testing.T) {
+	o := startWithTree(t)
+	got := run(t, o, "", "diff", "/app", "/none", "-server", o.Server)
+	assert.Equal(t, ExitNoNode, got.code, got.err)
+	assert.Empty(t, got.out)
 }

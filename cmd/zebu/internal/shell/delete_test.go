@@ -96,10 +96,11 @@ func TestDeleteAllBesideOtherClients(t *testing.T) {
 
 func TestDeleteAllFailsIfTheTreeRemains(t *testing.T) {
 	o := startWithTree(t)
-	require.Zero(t, run(t, o, "setAcl /app/a world:anyone:r").code)
+	require.Zero(t, run(t, o, "setquota -n 9 /app\nsetAcl /app/a world:anyone:r").code)
 	before := run(t, o, "ls -R /").out
 	assert.Equal(t, ExitPermission, run(t, o, "deleteall /app").code)
 	assert.Equal(t, ExitUsage, run(t, o, "deleteall -b 0 /").code)
+	assert.Equal(t, ExitUsage, run(t, o, "deleteall -b 0 /zookeeper").code)
 	assert.Equal(t, before, run(t, o, "ls -R /").out)
 	o.Compat = true
 	assert.Equal(t, 1, run(t, o, "rmr /app").code)
@@ -120,6 +121,8 @@ func TestDeleteAllSyncsBeforeItCallsATreeMissing(t *testing.T) {
 		return true
 	})
 	assert.Zero(t, run(t, lagging, "deleteall /new").code)
+	unsynced := intercepted(t, o, func(op proto.OpCode, _ int) bool { return op != proto.OpSync })
+	assert.Equal(t, ExitConnection, run(t, unsynced, "deleteall /new").code)
 }
 
 func TestDeleteAllNamesTheNodeWhoseACLBlocksIt(t *testing.T) {

@@ -166,7 +166,10 @@ func TestExportsOfOthers(t *testing.T) {
 		"x: &x {data: 007}\nroot: /app\nnodes:\n- {path: /, <<: *x}\n":                 "",
 		"root: /app\nnodes:\n- &x {path: /b, data: 007, acl: }\n- {<<: *x, path: /}\n": "007",
 		"root: /app\nnodes:\n- path: /\n  data: >\n    folded\n    text\n":             "folded text\n",
-		"root: /app\r\nnodes:\r\n- path: /\r\n  data: |\r\n    a\r\n    b\r\n":         "a\nb\n",
+
+		"{root: /app, nodes: [{path: /, data: a, acl: [{<<: {scheme: ip, id: '::1', perms: r}}]}]}": "a",
+
+		"root: /app\r\nnodes:\r\n- path: /\r\n  data: |\r\n    a\r\n    b\r\n": "a\nb\n",
 	} {
 		_, nodes, err := decode([]byte(text))
 		if want == "" {
@@ -204,6 +207,8 @@ func TestRefusedExports(t *testing.T) {
 		node + `"acl": []}]}`:                                    "at least one entry",
 		node + `"defaultAcl": []}]}`:                             "at least one entry",
 		node + `"counter": -1}]}`:                                "must not be negative",
+		node + `"acl": [], "defaultAcl": []}]}`:                  "cannot be used together",
+		node + `"defaultAcl": [{"scheme": "auth"}]}]}`:           `has no "perms"`,
 		node + `"acl": [{"scheme": "world", "id": "anyone"}]}]}`: `has no "perms"`,
 		node + `"acl": [{"scheme": "auth", "perms": null}]}]}`:   "perms is empty",
 		node + `"value": "x"}]}`:                                 `a node has "value"`,
@@ -232,4 +237,13 @@ func TestRefusedExports(t *testing.T) {
 	}
 	_, _, err := decode(fmt.Appendf(nil, "[%s", strings.Repeat("[", 1<<20)))
 	assert.Error(t, err, "a million brackets are an export")
+}
+
+func TestExportWithoutNodesCanBeRead(t *testing.T) {
+	for _, format := range []string{"json", "yaml"} {
+		text, err := encode(exportFile{Root: "/app", Nodes: []fileNode{}}, format)
+		require.NoError(t, err)
+		_, _, err = decode(text)
+		assert.NoError(t, err, "%s", text)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"zebu/internal/client"
 	"zebu/proto"
 )
@@ -21,4 +23,10 @@ func TestWhyReconfigIsRefused(t *testing.T) {
 			t.Errorf("%+v: got %+v, want the hint %q", r, got, want)
 		}
 	}
+}
+
+func TestConfigFailsWithoutAResponse(t *testing.T) {
+	isNoRead := func(op proto.OpCode, _ int) bool { return op != proto.OpGetData }
+	got := run(t, intercepted(t, startWithTree(t), isNoRead), "config")
+	assert.Equal(t, ExitConnection, got.code, got.err)
 }

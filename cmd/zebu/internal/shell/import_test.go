@@ -18,6 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/storage/treecopy"
+	"zebu/test/harness/must"
 	"zebu/test/harness/tcpproxy"
 )
 
@@ -413,4 +415,27 @@ func TestStoppedImportProtectsNoLaterNode(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	assert.Equal(t, ExitPermission, run(t, o, "addauth digest joe:pw\nimport '"+file+"'\n").code)
 	assert.Equal(t, "old\n", run(t, o, "", "get", "/s/b").out)
+}
+
+// Without -a, the ACLs of an export protect new nodes, and leave existing ones alone.
+func TestExportKeepsACLsAndEphemeralMarks(t *testing.T) {
+	o := as(startWithTree(t), "app:old")
+	const open, private = "world:anyone:cdrwa", oldID + ":cdrwa"
+	for _, format := range []string{"json", "yaml"} {
+		for flag, want := range map[string]treecopy.Tree{
+			"":   {"/": {}, "/x": {DefaultACL: true, ACL: must.Get(parseACL(private))(t)}},
+			"-a": {"/": {ACL: must.Get(parseACL(open))(t)}, "/x": {ACL: must.Get(parseACL(private))(t)}},
+		} {
+			got := run(t, o, "setAcl /app/a/x "+private+"\ncreate -e /app/a/e\n"+
+				"export -e /app/a -format "+format+" "+flag)
+			assert.Contains(t, got.err, "1 ACL has a password hash. Keep the export secret.")
+			_, nodes, err := decode([]byte(got.out))
+			require.NoError(t, err, got.err)
+			assert.True(t, nodes["/e"].Ephemeral, got.out)
+			for path, n := range want {
+				assert.Equal(t, n.ACL, nodes[path].ACL, "%s in %s", path, got.out)
+				assert.Equal(t, n.DefaultACL, nodes[path].DefaultACL, "%s in %s", path, got.out)
+			}
+		}
+	}
 }

@@ -34,10 +34,13 @@ func TestHugeFileIsNoExport(t *testing.T) {
 }
 
 func TestLargeExportIsRead(t *testing.T) {
-	for _, start := range []string{"{\n  \"root\": ", "\ufeff# a comment\n---\nnodes:"} {
-		r := io.MultiReader(strings.NewReader(start), io.LimitReader(endless('a'), textfile.MaxSize))
+	for start, size := range map[string]int{
+		"{\n  \"root\": ":                2 * textfile.MaxSize,
+		"\ufeff# a comment\n---\nnodes:": textfile.MaxSize,
+	} {
+		r := io.MultiReader(strings.NewReader(start), io.LimitReader(endless('a'), int64(size)))
 		text, err := readExportText(r, "f")
-		if want := len(strings.TrimPrefix(start, "\ufeff")) + textfile.MaxSize; err != nil ||
+		if want := len(strings.TrimPrefix(start, "\ufeff")) + size; err != nil ||
 			len(text) != want {
 			t.Errorf("%q: got %d bytes and %v, want %d bytes", start, len(text), err, want)
 		}

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
@@ -72,4 +73,16 @@ func TestScriptDoesNotRunATruncatedLine(t *testing.T) {
 		iotest.ErrReader(errors.New("broken")))
 	assert.Equal(t, ExitFailed, Run(t.Context(), broken))
 	assert.Equal(t, "root\n", run(t, o, "get /app").out)
+}
+
+// A script of zkCli continues after errors, but not after a signal.
+func TestCancelledScriptRunsNoMoreLines(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var out strings.Builder
+	o := startWithTree(t)
+	o.Compat, o.In, o.Out = true, strings.NewReader("get /none\nversion\n"), &out
+	o.Err = onWrite(cancel)
+	Run(ctx, o)
+	assert.NotContains(t, out.String(), "version")
 }

@@ -124,6 +124,11 @@ func TestSetACLChecksBeforeItsFirstChange(t *testing.T) {
 		"-R /app/a --add ip:::1:r --like world":          ExitUsage,
 		"-R /app/a --add ip:::1:r --like digest:app:old": ExitUsage,
 		"-R /app/a --like world:anyone world:anyone:ra":  ExitUsage,
+
+		"/app/a --add digest:app:new:r --remove world:anyone:w": ExitUsage,
+		"/app/a --add digest:app:new:r --like world:anyone":     ExitUsage,
+		"/app/a --add ip:::1:r --like ip:::1:r,world:anyone":    ExitUsage,
+
 		"-R /app/a":                          ExitUsage,
 		"-R /app/a --add ip:10.0.0.1:r -v 7": ExitConflict,
 		"-R /app world:anyone:ra -v 0":       ExitConflict,
@@ -159,7 +164,10 @@ func TestSetACLChangesWhatItMay(t *testing.T) {
 
 func TestDigestMustBeAHash(t *testing.T) {
 	o := startWithTree(t)
-	for _, id := range []string{"app:secret", "app:x", "app", "app:" + strings.Repeat("0a", 32)} {
+	for _, id := range []string{
+		"app:secret", "app:x", "app", "app:" + strings.Repeat("0a", 32),
+		"app:password", strings.TrimPrefix(oldID, "digest:") + "x",
+	} {
 		for _, command := range []string{"setAcl /app ", "create /new x "} {
 			got := run(t, o, command+"digest:"+id+":r")
 			assert.Equal(t, ExitUsage, got.code, command+id)

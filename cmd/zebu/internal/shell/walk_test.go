@@ -97,3 +97,15 @@ func TestWalksSkipProtectedNodes(t *testing.T) {
 	assert.Equal(t, ExitPermission, run(t, o, "ls -R /app").code)
 	assert.Equal(t, ExitPermission, run(t, o, "deleteall -n /app").code)
 }
+
+func TestSkippedNodeHidesNoLaterError(t *testing.T) {
+	w := walker{
+		walkOptions: walkOptions{skipProtected: true},
+		read: func(_ context.Context, n *node) error {
+			n.children = []string{"a", "b"}
+			return map[string]error{"/a": proto.ErrNoAuth, "/b": proto.ErrSessionExpired}[n.path]
+		},
+		visit: func(*node) error { return nil },
+	}
+	assert.ErrorIs(t, w.run(t.Context(), "/"), proto.ErrSessionExpired)
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/cmd/zebu/internal/connect"
+	"zebu/internal/client/fourletter"
 	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/monitor/status"
 	"zebu/proto"
@@ -123,4 +124,15 @@ func TestMemberWithARowWasAsked(t *testing.T) {
 		q.addMembers(&r, make([]Server, 2))
 		assert.Empty(t, r.notAsked)
 	}
+}
+
+func TestRecoveryIsNotAdvisedBesideAFollower(t *testing.T) {
+	follower := member(1, status.Follower, reported{Standing: recovery.Intact, Zxid: 5})
+	assert.Empty(t, advice(follower, waiting(2, recovery.Damaged, 4)))
+}
+
+func TestZxidOfSrvrCountsInTheAdvice(t *testing.T) {
+	old := Server{Address: "old", Role: Looking, Summary: new(fourletter.Summary)}
+	old.setLastZxid(9)
+	assert.Regexp(t, "^old has the highest zxid", advice(old, waiting(2, recovery.Damaged, 5)))
 }

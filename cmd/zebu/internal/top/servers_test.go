@@ -16,6 +16,7 @@ import (
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/monitor/traffic"
+	"zebu/test/harness/tooltest"
 )
 
 func TestTrafficDoesNotWaitForTheSearch(t *testing.T) {
@@ -74,5 +75,24 @@ func TestLargeRegistryIsNotDumped(t *testing.T) {
 	for count, want := range map[string]bool{"3": true, "270000": false} {
 		s.Monitor = fourletter.ParseMonitor("zk_ephemerals_count\t" + count + "\n")
 		assert.Equal(t, want, mayDump(&s), count)
+	}
+}
+
+func TestSessionsViewDumpsOnlyASmallServer(t *testing.T) {
+	addr := tooltest.FakeServer(t, tooltest.Words{
+		"cons": " /127.0.0.1:9[1](sid=0x2)\n",
+		"dump": "0x2:\n\t/lock\n",
+	})
+	target, err := (&connect.Options{Servers: []string{addr}, Timeout: time.Minute}).Target()
+	require.NoError(t, err)
+	a := &app{updates: make(chan func())}
+	a.Target = target
+	a.Member = func(context.Context, string) *connect.Member { return &connect.Member{Client: addr} }
+	for count, want := range map[string]error{"3": nil, "270000": errManyEphemerals} {
+		s := Server{Address: addr, Monitor: fourletter.ParseMonitor("zk_ephemerals_count\t" + count + "\n")}
+		v := sessionsView{ensemble: &ensembleView{last: Sample{Servers: []Server{s}}}}
+		v.start(&tasks{a, t.Context()})
+		(<-a.updates)()
+		assert.Equal(t, want, v.dumpErr, count)
 	}
 }
