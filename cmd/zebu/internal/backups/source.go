@@ -62,9 +62,13 @@ func (s *Source) Download(
 	}
 	var laterErr error
 	if needsCounters {
-		s.series.Through = new(max(*s.Through, firstAfterGap(d, *t)))
+		end := firstAfterGap(d, *t)
+		s.series.Through = new(max(*s.Through, end))
 		_, laterErr = s.fetch(ctx, *t, out)
 		if laterErr == nil {
+			if end != math.MaxInt64 {
+				out.warnf("%s: the backups after the gap are not read", timetravel.MayReuseNumbers)
+			}
 			return s.tmp, nil
 		}
 		s.Close()

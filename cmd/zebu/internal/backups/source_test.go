@@ -106,6 +106,7 @@ func TestDownloadAddsLaterLogsForCounters(t *testing.T) {
 	last, warnings = download(true)
 	assert.Equal(t, all[3].Last.Zxid, last)
 	assert.Contains(t, warnings, "does not continue the log")
+	assert.Contains(t, warnings, timetravel.MayReuseNumbers)
 
 	for key := range objects.Range {
 		if strings.Contains(key.(string), all[2].Name()+"/log") {
