@@ -1,6 +1,7 @@
 package treecopy_test
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"strings"
@@ -15,6 +16,8 @@ import (
 
 	"zebu/internal/client"
 	"zebu/proto"
+	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
 	"zebu/storage/treecopy"
 	"zebu/test/harness/tcpproxy"
 	"zebu/test/harness/wait"
@@ -27,7 +30,7 @@ func open(t *testing.T, o treecopy.Options, src, dst string) *treecopy.Mirror {
 	require.NoError(t, err)
 	o.Destination, err = treecopy.ParseLocation(dst)
 	require.NoError(t, err)
-	o.ACL, o.Patience = treecopy.ACLCopy, time.Minute
+	o.ACL, o.Patience = treecopy.ACLCopy, cmp.Or(o.Patience, time.Minute)
 	m, err := treecopy.Open(t.Context(), o)
 	require.NoError(t, err)
 	t.Cleanup(m.Close)
@@ -110,9 +113,10 @@ func TestFollowKeys(t *testing.T) {
 	put("/s//\xff/")
 	put("/s-next") // it sorts between /s and /s/
 	put("/unrelated")
+	put("/s")
 	stop()
 	require.NoError(t, <-done)
-	assert.EqualValues(t, 1, m.Progress().Created)
+	assert.EqualValues(t, 2, m.Progress().Created)
 	assert.Zero(t, m.Progress().Failed)
 	assert.Zero(t, m.Progress().Differences)
 
@@ -201,8 +205,8 @@ func TestFollowCopiesDeletionsAfterOutage(t *testing.T) {
 // startKeys starts a server, and returns its address and a function that writes to it. That puts
 // each key of a list. It deletes those that begin with a minus, and compacts after "compact".
 func startKeys(t *testing.T, history string) (addr string, write func(keys string)) {
-	endpoints := zebutest.Start(t).EtcdEndpoints()
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	_, _, addr = gatewaytest.Serve(t, gatewaytest.Options{}, gateway.Options{})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{addr}, Logger: zap.NewNop()})
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	write = func(keys string) {
@@ -219,7 +223,7 @@ func startKeys(t *testing.T, history string) (addr string, write func(keys strin
 		}
 	}
 	write(history)
-	return endpoints[0], write
+	return addr, write
 }
 
 func TestFollowDetectsRestoredKeys(t *testing.T) {
@@ -333,4 +337,48 @@ func TestExcludeFolderKeys(t *testing.T) {
 	assert.Equal(t, []string{"/d/r=", "/d/r/1=", "/d/u="}, tree(t, c, "/d"))
 	_, err := treecopy.Open(t.Context(), treecopy.Options{Source: treecopy.Location{Etcd: true}, Exclude: []string{"*/"}})
 	assert.ErrorContains(t, err, `"*//"`)
+}
+
+func TestFollowCopiesOnlySelectedNodes(t *testing.T) {
+	t.Parallel()
+	a, src := startServer(t)
+	b, dst := startServer(t)
+	for _, c := range []struct{ root, change, copied string }{
+		{"/", "/secret", "/d="},
+		{"/zookeeper", "/other", "/d=new"},
+	} {
+		m := open(t, treecopy.Options{Exclude: []string{"secret"}}, src+c.root, dst+"/d")
+		stop, done := follow(t, m)
+		createNodes(t, a, c.change+"=")
+		_, err := a.Set(t.Context(), "/zookeeper", []byte(c.copied[len("/d="):]), client.AnyVersion)
+		require.NoError(t, err)
+		stop()
+		require.NoError(t, <-done)
+		assert.Equal(t, []string{c.copied}, tree(t, b, "/"))
+		assert.False(t, m.Progress().Quotas)
+	}
+}
+
+func TestFollowKeepsRootOfDeletedSource(t *testing.T) {
+	t.Parallel()
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=", "/s/a=")
+	stop, done := follow(t, open(t, treecopy.Options{}, addr+"/s", addr+"/d"))
+	for _, path := range []string{"/d/a", "/s/a", "/s"} { // a client has deleted one copy already
+		require.NoError(t, c.Delete(t.Context(), path, client.AnyVersion))
+	}
+	stop()
+	assert.ErrorIs(t, <-done, treecopy.ErrNoSource)
+	assert.Equal(t, []string{"/d="}, tree(t, c, "/"))
+}
+
+func TestStoppedDryRunDoesNotCompare(t *testing.T) {
+	t.Parallel()
+	c, addr := startServer(t)
+	createNodes(t, c, "/s=")
+	m := open(t, treecopy.Options{DryRun: true}, addr+"/s", addr+"/d")
+	stop, done := follow(t, m)
+	stop()
+	require.NoError(t, <-done)
+	assert.Zero(t, m.Progress().Differences)
 }

@@ -1,18 +1,26 @@
 package treecopy
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
 
 	"zebu/proto"
+	"zebu/server/gateway"
+	"zebu/server/gateway/gatewaytest"
+	"zebu/server/servertest"
 )
 
 func TestParseLocation(t *testing.T) {
@@ -46,6 +54,7 @@ func TestParseLocation(t *testing.T) {
 }
 
 func TestOverlaps(t *testing.T) {
+	assert.True(t, Location{Etcd: true}.nests(Location{Etcd: true, Root: "app"}), "all keys")
 	for _, c := range []struct {
 		a, b string
 		want bool
@@ -181,6 +190,9 @@ func TestLandmarkLeadsTo(t *testing.T) {
 		"never created":    {"/a/b", proto.Stat{Czxid: 5, Pzxid: 30, Cversion: 7, NumChildren: 5}, false},
 		"a new parent":     {"/a/b", proto.Stat{Czxid: 30, Pzxid: 30}, true},
 		"a deleted parent": {"/a", proto.Stat{Czxid: 1, Pzxid: 30}, true},
+		// One transaction has created the parent and the node.
+		"twin, deleted":       {"/a/b", proto.Stat{Czxid: 10, Pzxid: 30, Cversion: 2}, true},
+		"twin, never created": {"/a/b", proto.Stat{Czxid: 10, Pzxid: 30, Cversion: 1, NumChildren: 1}, false},
 	} {
 		m := nodeMark{"/a/b/c", stat, &above}
 		assert.Equal(t, c.want, m.leadsTo(&nodeMark{path: c.path, stat: c.now}), name)
@@ -205,4 +217,95 @@ func TestLaterChangeDoesNotHideCheckedLandmark(t *testing.T) {
 	require.NoError(t, l.check(verify))
 	require.NoError(t, l.check(verify))
 	assert.Equal(t, []string{"old", "old", "a", "b", "d", "d"}, seen)
+}
+
+func TestLandmarkFromDuringCheckIsKept(t *testing.T) {
+	var l landmarks[int64]
+	for i := range int64(maxLandmarks) {
+		l.record(i, &i)
+	}
+	late := new(int64(maxLandmarks))
+	require.NoError(t, l.check(func(mark *int64) (*int64, error) {
+		if *mark == maxLandmarks-1 {
+			l.record(*late, late)
+		}
+		return mark, nil
+	}))
+	assert.Contains(t, l.marks, late)
+}
+
+func TestLagIsAgeOfOldestChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newChangeQueue()
+		afterSecond := func(pending int, lag float64) {
+			t.Helper()
+			time.Sleep(time.Second)
+			gotPending, gotLag, _ := q.backlog()
+			assert.Equal(t, pending, gotPending)
+			assert.Equal(t, lag, gotLag.Seconds())
+		}
+		q.add("/a")
+		afterSecond(1, 1)
+		q.take()
+		afterSecond(1, 2)
+		q.add("/b")
+		afterSecond(2, 3)
+		q.resync(time.Now().Add(-10 * time.Second))
+		afterSecond(2, 11)
+		q.take()
+		afterSecond(1, 12)
+		q.markCopied()
+		afterSecond(0, 0)
+	})
+}
+
+func TestOrderOfChanges(t *testing.T) {
+	order := []change{{path: "/z"}, {path: "/z/a"}, {kind: remove, path: "/a/b"}, {kind: remove, path: "/a"}}
+	for i, a := range order {
+		for j, b := range order {
+			assert.Equal(t, cmp.Compare(i, j), compareChanges(a, b), "%s and %s", a.path, b.path)
+		}
+	}
+}
+
+func TestPatternsAreCheckedBySource(t *testing.T) {
+	t.Parallel()
+	o := Options{Source: Location{Etcd: true}, Include: []string{"a["}}
+	_, err := Open(t.Context(), o)
+	assert.ErrorContains(t, err, `pattern "a["`)
+	o = Options{Exclude: []string{"a/"}}
+	o.Source = Location{Servers: []string{servertest.Start(t)}, Root: "/s"}
+	o.Destination = Location{Servers: o.Source.Servers, Root: "/d"}
+	m, err := Open(t.Context(), o)
+	require.NoError(t, err, "only keys can end in a slash")
+	m.Close()
+}
+
+func TestEachFailedRequestEndsCheckForOverlap(t *testing.T) {
+	_, _, addr := gatewaytest.Serve(t, gatewaytest.Options{}, gateway.Options{})
+	left := 0
+	fail := grpc.WithChainUnaryInterceptor(func(
+		ctx context.Context, method string, request, reply any, conn *grpc.ClientConn,
+		send grpc.UnaryInvoker, o ...grpc.CallOption,
+	) error {
+		if left--; left == 0 {
+			return errInjected
+		}
+		return send(ctx, method, request, reply, conn, o...)
+	})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{addr}, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{fail}})
+	require.NoError(t, err)
+	e := &etcdStore{c: c}
+	defer e.close()
+	for n := range 6 { // the seventh revokes the lease
+		left = n + 1
+		_, err := e.sameCluster(t.Context(), e)
+		assert.ErrorContains(t, err, "injected", "request %d", n+1)
+	}
+	same, err := e.sameCluster(t.Context(), e)
+	require.NoError(t, err)
+	assert.True(t, same)
+	r, err := c.Leases(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, r.Leases)
 }

@@ -1,0 +1,257 @@
+package treecopy_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"zebu/storage/treecopy"
+	"zebu/test/harness/wait"
+)
+
+func dialKeys(t *testing.T, addr string, o ...grpc.DialOption) *grpc.ClientConn {
+	o = append(o, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:///"+addr, o...)
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// beforeRequests calls f before each unary request. If f fails, the request is not sent.
+func beforeRequests(f func(request any) error) grpc.DialOption {
+	return grpc.WithUnaryInterceptor(func(
+		ctx context.Context, method string, request, reply any, conn *grpc.ClientConn,
+		send grpc.UnaryInvoker, o ...grpc.CallOption,
+	) error {
+		if err := f(request); err != nil {
+			return err
+		}
+		return send(ctx, method, request, reply, conn, o...)
+	})
+}
+
+// wrapWatches passes each new watch stream through wrap.
+func wrapWatches(wrap func(grpc.ClientStream) grpc.ClientStream) grpc.DialOption {
+	return grpc.WithStreamInterceptor(func(
+		ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+		start grpc.Streamer, o ...grpc.CallOption,
+	) (grpc.ClientStream, error) {
+		s, err := start(ctx, desc, conn, method, o...)
+		if err != nil {
+			return nil, err
+		}
+		return wrap(s), nil
+	})
+}
+
+// openKeys opens a copy from /s to /d on one connection.
+func openKeys(t *testing.T, conn *grpc.ClientConn) *treecopy.Mirror {
+	m, err := treecopy.Open(t.Context(), treecopy.Options{
+		Source:      treecopy.Location{Etcd: true, Root: "/s", Conn: conn},
+		Destination: treecopy.Location{Etcd: true, Root: "/d", Conn: conn},
+	})
+	require.NoError(t, err)
+	t.Cleanup(m.Close)
+	return m
+}
+
+// keysWithPrefix returns the keys that begin with prefix, separated by spaces.
+func keysWithPrefix(t *testing.T, addr, prefix string) string {
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true}
+	r, err := pb.NewKVClient(dialKeys(t, addr)).Range(t.Context(), all)
+	require.NoError(t, err)
+	var keys []string
+	for _, kv := range r.Kvs {
+		if key := string(kv.Key); strings.HasPrefix(key, prefix) {
+			keys = append(keys, key)
+		}
+	}
+	return strings.Join(keys, " ")
+}
+
+// TestKeysAreListedAtOneRevision matters because the watch starts at that revision.
+func TestKeysAreListedAtOneRevision(t *testing.T) {
+	addr, write := startKeys(t, "/s/a /s/b /s/c /s/d")
+	late := sync.OnceFunc(func() { write("/s/z") })
+	m := openKeys(t, dialKeys(t, addr, beforeRequests(func(request any) error {
+		if r, ok := request.(*pb.RangeRequest); ok && string(r.Key) == "/s/" {
+			late()
+		}
+		return nil
+	})))
+	require.NoError(t, m.Copy(t.Context()))
+	assert.Equal(t, "/d/a /d/b /d/c /d/d", keysWithPrefix(t, addr, "/d"))
+}
+
+func TestRefusedKeyFailsAlone(t *testing.T) {
+	addr, _ := startKeys(t, "/s/a /s/b /s/c")
+	isRefused := func(op *pb.RequestOp) bool { return string(op.GetRequestPut().Key) == "/d/b" }
+	conn := dialKeys(t, addr, beforeRequests(func(request any) error {
+		if r, ok := request.(*pb.TxnRequest); ok && slices.ContainsFunc(r.Success, isRefused) {
+			return status.Error(codes.PermissionDenied, "refused")
+		}
+		return nil
+	}))
+	large := &pb.PutRequest{Key: []byte("/s/large"), Value: make([]byte, 600<<10)} // above a batch
+	_, err := pb.NewKVClient(conn).Put(t.Context(), large)
+	require.NoError(t, err)
+	m := openKeys(t, conn)
+	require.NoError(t, m.Copy(t.Context()))
+	assert.EqualValues(t, 1, m.Progress().Failed)
+	assert.Equal(t, "/d/a /d/c /d/large", keysWithPrefix(t, addr, "/d"))
+}
+
+func TestEachFailedRequestEndsCopyOfKeys(t *testing.T) {
+	addr, write := startKeys(t, "/s/a")
+	var left atomic.Int32
+	m := openKeys(t, dialKeys(t, addr, beforeRequests(func(any) error {
+		if left.Add(-1) == 0 {
+			return status.Error(codes.Unknown, "injected")
+		}
+		return nil
+	})))
+	require.NoError(t, m.Copy(t.Context()))
+	write("/s/b compact")
+	for n := int32(1); ; n++ {
+		left.Store(n)
+		err := m.Copy(t.Context())
+		if left.Load() > 0 {
+			require.NoError(t, err)
+			break
+		}
+		require.ErrorContains(t, err, "injected", "request %d", n)
+	}
+	assert.Equal(t, "/d/a /d/b", keysWithPrefix(t, addr, "/d"))
+}
+
+func TestPassRefusesRestoredKeys(t *testing.T) {
+	src, _ := startKeys(t, "/s/a /s/lost")
+	restored, _ := startKeys(t, "/s/a x x x")
+	addr, set := startSwitch(t, src)
+	m := open(t, treecopy.Options{Delete: true}, "etcd://"+addr+"/s", "etcd://"+src+"/d")
+	require.NoError(t, m.Copy(t.Context()))
+	set(restored)
+	assert.ErrorIs(t, m.Copy(t.Context()), treecopy.ErrWentBack)
+	assert.Equal(t, "/d/a /d/lost", keysWithPrefix(t, src, "/d"))
+}
+
+// TestRestoreTellsLostReplyFromConflict sends each transaction twice, as after a lost reply. Before
+// the first, a client deletes a key that it overwrites, and writes one that it deletes.
+func TestRestoreTellsLostReplyFromConflict(t *testing.T) {
+	addr, write := startKeys(t, "/a/deleted /a/extra /a/written")
+	conflict := sync.OnceFunc(func() { write("-/a/deleted /a/written") })
+	direct := pb.NewKVClient(dialKeys(t, addr))
+	conn := dialKeys(t, addr, beforeRequests(func(request any) (err error) {
+		if r, ok := request.(*pb.TxnRequest); ok {
+			conflict()
+			_, err = direct.Txn(t.Context(), r)
+		}
+		return err
+	}))
+	var failed []string
+	m, err := treecopy.OpenRestore(t.Context(), treecopy.Options{
+		Source:      treecopy.Location{Root: "/a"},
+		Destination: treecopy.Location{Etcd: true, Root: "/a", Conn: conn},
+		Delete:      true,
+		Warn:        func(path string, _ error) { failed = append(failed, path) },
+	}, treecopy.Saved{Keys: savedKeys(t, "/a/deleted", "/a/missing"), Overwrite: true})
+	require.NoError(t, err)
+	defer m.Close()
+	require.NoError(t, m.Copy(t.Context()))
+	assert.Equal(t, []string{"/a/deleted", "/a/written"}, failed)
+	assert.Equal(t, "/a/missing /a/written", keysWithPrefix(t, addr, "/a"))
+}
+
+func TestDestinationWithoutPrefix(t *testing.T) {
+	t.Parallel()
+	src, write := startKeys(t, "/s/a")
+	dst, _ := startKeys(t, "own")
+	run(t, treecopy.Options{Delete: true}, "etcd://"+src+"/s", "etcd://"+dst, (*treecopy.Mirror).Copy)
+	assert.Equal(t, "/a own", keysWithPrefix(t, dst, ""), "a prefix has no keys without a slash")
+
+	c, znodes := startServer(t)
+	createNodes(t, c, "/b=")
+	_, reported := run(t, treecopy.Options{}, znodes, "etcd://"+dst, (*treecopy.Mirror).Copy)
+	assert.Empty(t, reported, "the root needs no key")
+
+	m := open(t, treecopy.Options{}, "etcd://"+src, "etcd://"+dst)
+	stop, done := follow(t, m)
+	write("bare -/s/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, "/a /b bare own", keysWithPrefix(t, dst, ""))
+}
+
+func TestFollowKeysAfterCompaction(t *testing.T) {
+	t.Parallel() // it takes a second until the watch is set again
+	addr, write := startKeys(t, "/s/a /s/b")
+	compacted := make(chan struct{})
+	m := openKeys(t, dialKeys(t, addr, wrapWatches(func(s grpc.ClientStream) grpc.ClientStream {
+		select {
+		case <-compacted:
+		case <-t.Context().Done():
+		}
+		return s
+	})))
+	stop, done := follow(t, m)
+	write("-/s/a /s/c compact")
+	close(compacted)
+	wait.Until(t, "the deletion", func() bool { return m.Progress().Deleted > 0 })
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, "/d/b /d/c", keysWithPrefix(t, addr, "/d"))
+}
+
+// slowWatch holds back events until the client requests a progress notification.
+type slowWatch struct {
+	grpc.ClientStream
+	held    context.Context
+	release func()
+}
+
+func (s slowWatch) SendMsg(m any) error {
+	if m.(*pb.WatchRequest).GetProgressRequest() != nil {
+		s.release()
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+func (s slowWatch) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if len(m.(*pb.WatchResponse).Events) > 0 {
+		<-s.held.Done()
+	}
+	return err
+}
+
+func TestStoppedFollowWaitsForEventsOfKeys(t *testing.T) {
+	addr, write := startKeys(t, "/s/a")
+	held, release := context.WithCancel(t.Context())
+	defer release()
+	stop, done := follow(t, openKeys(t, dialKeys(t, addr, wrapWatches(
+		func(s grpc.ClientStream) grpc.ClientStream { return slowWatch{s, held, release} }))))
+	write("/s/b")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, "/d/a /d/b", keysWithPrefix(t, addr, "/d"))
+}
+
+func TestFollowDeletesKeyThatItHasCreated(t *testing.T) {
+	addr, write := startKeys(t, "/s/a")
+	stop, done := follow(t, openKeys(t, dialKeys(t, addr)))
+	write("-/s/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Empty(t, keysWithPrefix(t, addr, "/d"))
+}
