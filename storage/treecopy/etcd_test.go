@@ -247,6 +247,39 @@ func TestStoppedFollowWaitsForEventsOfKeys(t *testing.T) {
 	assert.Equal(t, "/d/a /d/b", keysWithPrefix(t, addr, "/d"))
 }
 
+func TestFollowCopiesKeysBelowLeasedKeys(t *testing.T) {
+	t.Parallel()
+	src, write := startKeys(t, "/s/a /s/a/old")
+	c, dst := startServer(t)
+	conn := dialKeys(t, src)
+	lease, err := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 3600})
+	require.NoError(t, err)
+	putLeased := func(key string) {
+		_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte(key), Lease: lease.ID})
+		require.NoError(t, err)
+	}
+	putLeased("/s/b")
+	m := open(t, treecopy.Options{Delete: true}, "etcd://"+src+"/s", dst+"/d")
+	stop, done := follow(t, m)
+	putLeased("/s/a")
+	putLeased("/s/c")
+	write("/s/b/new")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/a=", "/d/a/old=", "/d/b=", "/d/b/new="}, tree(t, c, "/d"))
+	assert.Zero(t, m.Progress().Failed)
+	assert.Zero(t, m.Progress().Differences)
+}
+
+func TestFollowKeepsKeyThatSourceOnlyImplied(t *testing.T) {
+	addr, write := startKeys(t, "/s/own/a /d/own")
+	stop, done := follow(t, openKeys(t, dialKeys(t, addr)))
+	write("-/s/own/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, "/d/own", keysWithPrefix(t, addr, "/d"))
+}
+
 func TestFollowDeletesKeyThatItHasCreated(t *testing.T) {
 	addr, write := startKeys(t, "/s/a")
 	stop, done := follow(t, openKeys(t, dialKeys(t, addr)))

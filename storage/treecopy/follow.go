@@ -146,10 +146,11 @@ func (m *Mirror) resync(ctx, work context.Context) error {
 // copyPaths copies the current state of single nodes. The order of the original changes does not
 // matter: if a node changes again after it was read here, another event reports it.
 func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
+	paths = m.withSkippedParents(paths)
 	slices.Sort(paths) // parents first
 	clear(m.present)
 	var removals []change
-	for batch := range slices.Chunk(paths, batchNodes) {
+	for batch := range slices.Chunk(slices.Compact(paths), batchNodes) {
 		var visits []*visit
 		for _, path := range batch {
 			selected, _ := m.filter.selects(path)
@@ -163,7 +164,9 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 		var writes []change
 		for _, v := range visits {
 			m.count.changes.Add(1)
-			absent := v.src == nil || (v.src.ephemeral && !m.o.Ephemerals)
+			// An etcd key with a lease can have keys below it.
+			absent := v.src == nil ||
+				(v.src.ephemeral && !m.o.Ephemerals && len(v.src.children) == 0)
 			if v.err == nil && absent {
 				m.recordOmitted(v.path)
 				gone, err := m.planDeletion(ctx, v)
@@ -192,9 +195,26 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	return contextCause(ctx, m.advanceCounters(ctx))
 }
 
+// withSkippedParents adds the parents that have not been copied. A key with a lease needs a znode
+// once it has keys below it, which causes no event for that key.
+func (m *Mirror) withSkippedParents(paths []string) []string {
+	if !m.o.Source.Etcd || m.o.Destination.Etcd {
+		return paths
+	}
+	for _, path := range paths {
+		if _, copied := m.known[parent(path)]; !copied {
+			paths = append(paths, parent(path))
+		}
+	}
+	return paths
+}
+
 // planDeletion returns the removal of a node that no longer exists at the source.
 func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
-	_, copied := m.known[v.path]
+	hadKey, copied := m.known[v.path]
+	if m.o.Destination.Etcd { // no key was created for a path that the source only implied
+		copied = hadKey
+	}
 	delete(m.known, v.path)
 	delete(m.acls.versions, v.path)
 	switch {
