@@ -46,7 +46,7 @@ func (m *Mirror) overlapError() error {
 
 // checkOverlap returns an error if the roots nest, and both ends are the same cluster.
 func (m *Mirror) checkOverlap(ctx context.Context) (err error) {
-	if m.saved != nil || !m.o.Source.nests(m.o.Destination) {
+	if !m.o.Source.nests(m.o.Destination) {
 		return nil
 	}
 	var same bool
