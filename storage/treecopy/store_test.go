@@ -288,7 +288,8 @@ func TestEachFailedRequestEndsCheckForOverlap(t *testing.T) {
 		ctx context.Context, method string, request, reply any, conn *grpc.ClientConn,
 		send grpc.UnaryInvoker, o ...grpc.CallOption,
 	) error {
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			return errInjected
 		}
 		return send(ctx, method, request, reply, conn, o...)
