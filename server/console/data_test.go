@@ -1,10 +1,12 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -144,6 +146,22 @@ func TestSessions(t *testing.T) {
 	f.want(nil, "session", object{"id": "x"}, 400)
 	f.want(asGuest, "znode/get", object{"path": "/lock"}, 200,
 		`"owner":"`+id, id+`","kind":"data"`, id+`","kind":"children"`)
+}
+
+func TestDisconnectedSessionIsOpenUntilItExpires(t *testing.T) {
+	f := start(t)
+	conn := must.Get(net.Dial("tcp", f.Server.Addr().String()))(t)
+	defer conn.Close()
+	zk := must.Get(client.New(client.Options{
+		Servers: unusedAddr,
+		Dial:    func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+	}))(t)
+	defer zk.Close(t.Context())
+	require.NoError(t, zk.Connected(t.Context()))
+	id := zk.SessionID().String()
+	require.NoError(t, conn.Close())
+	wait.Until(t, "the disconnection", func() bool { return len(f.Server.Conns()) == 1 })
+	f.want(nil, "session", object{"id": id}, 200, `"open":true`)
 }
 
 func (f *fixture) wantChanges(stream *json.Decoder, want ...string) {

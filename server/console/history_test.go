@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/internal/client"
 	"zebu/proto"
 	"zebu/storage/dump"
 	"zebu/test/harness/must"
@@ -132,6 +133,21 @@ func TestRestoreOfACounterNeedsPermissionToDelete(t *testing.T) {
 	f.delete("/q")
 	in := object{"root": []byte("/q"), "zxid": drained.String()}
 	f.want(asGuest, "znode/restore", in, 200, "Nothing was written")
+}
+
+func TestRestoreListsTheZnodesThatFailed(t *testing.T) {
+	f := start(t)
+	f.create("/app", "")
+	f.create("/app/a", "")
+	last := must.Get(f.zk.Exists(t.Context(), "/app/a", false))(t).Czxid
+	f.delete("/app/a", "/app")
+	childless := client.Create{Path: "/app", ACL: client.OpenACL(), Mode: proto.Ephemeral}
+	_, _, err := f.zk.Create(t.Context(), childless)
+	require.NoError(t, err)
+	in := object{"root": []byte("/app"), "zxid": last.String()}
+	failures := result[restoreAnswer](f, asOwner, "znode/restore", in).Failures.Items
+	require.Len(t, failures, 2, "the znode and its child")
+	assert.Equal(t, "/app/a", string(failures[1].Name))
 }
 
 func TestHistoryOfKeysNeedsRoot(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +19,10 @@ import (
 	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/security/certs"
 	"zebu/proto"
+	"zebu/replica"
+	"zebu/test/harness/level"
 	"zebu/test/harness/must"
+	"zebu/test/harness/wait"
 )
 
 func TestOtherMembersGetOnlyTheVisitorsPasswords(t *testing.T) {
@@ -146,4 +150,21 @@ func TestTrafficIsData(t *testing.T) {
 	f = start(t, func(o *Options) { o.Config.Admin.Snapshot = false })
 	f.create("/private", "")
 	f.want(asOwner, "traffic", query, 403, "!/private", "admin.snapshot.enabled")
+}
+
+func TestTrafficOfAStalledServer(t *testing.T) {
+	level.NeedAll(t) // a stall takes two seconds
+	f := start(t, func(o *Options) {
+		o.Config.TickTime = 1000
+		o.Config.Auth.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	})
+	f.create("/busy", "")
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	f.Server.ReadState(func(*replica.Replica) { // the loop cannot apply the write meanwhile
+		writing.Go(func() { _ = f.zk.Delete(t.Context(), "/busy", -1) })
+		wait.Until(t, "the stall", f.Server.Stalled)
+		asSuper := headers{"Authorization": "digest super:test"}
+		f.want(asSuper, "traffic", object{"order": "load", "past": true}, 200, "/busy")
+	})
 }

@@ -19,7 +19,7 @@ import (
 func TestTrafficOfAnotherMember(t *testing.T) {
 	base := peertest.FreePorts(t, 12)
 	for i := range 3 {
-		startWithConsole(t, base, i)
+		startInDir(t, t.TempDir(), base, i, "localSessionsEnabled=true\n")
 	}
 	zk, err := client.New(client.Options{Servers: fmt.Sprint("127.0.0.1:", base+11)})
 	require.NoError(t, err)
@@ -55,5 +55,7 @@ func TestTrafficOfAnotherMember(t *testing.T) {
 	}
 	await(`"/jobs/\*"[^}]*"servers":\["3"\]`, call("traffic", `{"order":"load","past":true}`))
 	await(`"server":"3","kind":"start"`, call("events", `{}`))
+	// Only server 3 knows this session, because it is local.
+	await(`"open":true`, call("session", fmt.Sprintf(`{"id":"%v"}`, zk.SessionID())))
 	await(fmt.Sprintf(`"console":"http://127.0.0.1:%d/console/"`, base+2), call("overview", `{}`))
 }

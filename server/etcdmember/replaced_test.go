@@ -150,6 +150,13 @@ func TestRestoredPeerCountsOnlyIfTheMemberMayJoinIt(t *testing.T) {
 			wait.Until(t, "the expected result", func() bool { // the peers have only a second to respond
 				return c.refused == (m.checkOtherCluster(t.Context()) != nil)
 			})
+			for i := 0; c.leader && i < 25; i++ { // the responses are read in a random order
+				began := time.Now()
+				err := m.checkOtherCluster(t.Context())
+				if time.Since(began) < min(askTimeout, originalTimeout) {
+					require.NoError(t, err)
+				}
+			}
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -89,6 +90,28 @@ func TestStopEndsWaiters(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unwritableNode refuses all writes with an error after which the gateway retries.
+type unwritableNode struct {
+	*gatewaytest.Node
+	asked *atomic.Bool
+}
+
+func (n unwritableNode) Propose(context.Context, mvcc.Record) (mvcc.Result, *mvcc.Values, error) {
+	n.asked.Store(true)
+	return mvcc.Result{}, nil, errTryElsewhere
+}
+
+func TestStopEndsACallThatWaitsForItsLease(t *testing.T) {
+	ctx := testContext(t)
+	node := unwritableNode{newNode(t, gatewaytest.Options{}), new(atomic.Bool)}
+	s := startInside(t, node, gateway.Options{RequestTimeout: time.Minute})
+	conn, result := s.dial(t), make(chan error, 1)
+	go func() { result <- acquirers["lock"](ctx, conn, 0) }()
+	wait.Until(t, "the grant", node.asked.Load)
+	s.Stop(ctx)
+	assert.ErrorIs(t, <-result, rpctypes.ErrGRPCStopped)
 }
 
 // slowNode can delay one write at a time.

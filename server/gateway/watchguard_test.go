@@ -290,3 +290,26 @@ func TestEndedWatchesAndStreamsAreForgotten(t *testing.T) {
 		assert.Zero(g.t, u.followers.Load(), "streams that wait for a change")
 	})
 }
+
+func TestStreamThatEndsDuringAChangeOfUsersIsForgotten(t *testing.T) {
+	withRig(t, func(g *rig) {
+		u := g.observeUsers("root")
+		ctx, cancel := context.WithCancel(g.t.Context())
+		defer cancel()
+		s := guestStream{must.Get(pb.NewWatchClient(g.conn).Watch(ctx))(g.t), g.t}
+		s.create(&pb.WatchCreateRequest{Key: []byte("a")})
+		resume := make(chan struct{})
+		u.beforeCreate.Store(new(func() { <-resume })) // a check calls PasswordID too
+		// The end of the stream, and then the second check, wait behind the first check.
+		for _, step := range []func(){
+			func() { g.asRoot(&pb.AuthRoleAddRequest{Name: "first"}) },
+			cancel,
+			func() { g.asRoot(&pb.AuthRoleAddRequest{Name: "second"}) },
+			func() { u.followers.Store(0); close(resume) },
+		} {
+			step()
+			synctest.Wait()
+		}
+		assert.Zero(g.t, u.followers.Load(), "streams that wait for a change")
+	})
+}

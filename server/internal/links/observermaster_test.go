@@ -5,8 +5,17 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 
+	"zebu/conf"
+	"zebu/election"
 	"zebu/proto"
+	"zebu/quorum"
+	"zebu/replica"
+	"zebu/server/internal/env"
+	"zebu/test/harness/must"
+	"zebu/zab"
 )
 
 // TestMasterSelector checks that an observer tries all voters except the leader in turn, and the
@@ -33,4 +42,29 @@ func TestMasterSelector(t *testing.T) {
 	id := p.pick([]proto.ServerID{2}, 2)
 	assert.EqualValues(t, 2, id, "without other voters")
 	assert.EqualValues(t, 2, p.id, "without other voters")
+}
+
+func TestObserverDialsTheLeaderIfAllVotersAreUnresponsive(t *testing.T) {
+	config := must.Get(quorum.ParseConfig(
+		"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2:observer"))(t)
+	m := replica.NewMember(replica.MemberOptions{
+		ID:           4,
+		Committed:    config,
+		FastFailover: true,
+		Timing:       zab.Timing{Tick: 2000, InitLimit: 10, SyncLimit: 5},
+	}, replica.New(replica.Options{ServerID: 4, Tick: 2000}), replica.Disk{Log: zab.NewCommitLog(0)})
+	m.Start()
+	for _, id := range config.Voters().IDs() {
+		m.HandleHeartbeat(id, &proto.Heartbeat{})
+	}
+	for now := proto.Millis(0); now < 20_000; now += election.HeartbeatInterval {
+		m.Advance(replica.Clock{Mono: now})
+	}
+	require.True(t, m.IsUnresponsive(2))
+
+	s := Set{env: &env.Env{Config: conf.Default(), Log: zap.NewNop()}, member: m}
+	s.env.Config.Quorum.ObserverMasterPort = 3
+	leader := quorumAddrs(config.Member(2))
+	got, _ := s.learnerTarget(2, leader)
+	assert.Equal(t, leader, got)
 }
