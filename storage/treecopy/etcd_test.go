@@ -255,18 +255,22 @@ func TestFollowCopiesKeysBelowLeasedKeys(t *testing.T) {
 	lease, err := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 3600})
 	require.NoError(t, err)
 	putLeased := func(key string) {
-		_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte(key), Lease: lease.ID})
+		r := &pb.PutRequest{Key: []byte(key), Value: []byte("leased"), Lease: lease.ID}
+		_, err := pb.NewKVClient(conn).Put(t.Context(), r)
 		require.NoError(t, err)
 	}
 	putLeased("/s/b")
+	putLeased("/s/e")
 	m := open(t, treecopy.Options{Delete: true}, "etcd://"+src+"/s", dst+"/d")
 	stop, done := follow(t, m)
 	putLeased("/s/a")
 	putLeased("/s/c")
 	write("/s/b/new")
+	write("/s/e/x/y")
 	stop()
 	require.NoError(t, <-done)
-	assert.Equal(t, []string{"/d/a=", "/d/a/old=", "/d/b=", "/d/b/new="}, tree(t, c, "/d"))
+	want := "/d/a= /d/a/old= /d/b= /d/b/new= /d/e= /d/e/x= /d/e/x/y="
+	assert.Equal(t, want, strings.Join(tree(t, c, "/d"), " "))
 	assert.Zero(t, m.Progress().Failed)
 	assert.Zero(t, m.Progress().Differences)
 }

@@ -42,7 +42,7 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 		if len(s.children) == 0 { // an etcd key with a lease can have keys below it
 			return nil, nil
 		}
-		s.noKey = true
+		s.noKey, s.data = true, nil
 	}
 	if d != nil && !m.isUndo() {
 		extra = m.extraChildren(v)
@@ -321,6 +321,9 @@ func (m *Mirror) createParents(ctx context.Context, path string) ([]change, erro
 		}
 		if s == nil || err != nil || client.IsMasked(s.acl) {
 			break // the creation of the node itself will fail and report the problem
+		}
+		if s.ephemeral && !m.o.Ephemerals { // an etcd key with a lease
+			s.data = nil
 		}
 		ch := creation(path, s, m.aclFor(s))
 		ch.keepACL = true
