@@ -125,11 +125,15 @@ func (l *Leader) hasAllQuorums(ids quorum.Set) bool {
 
 // entersBefore reports whether p must wait until this leader has entered the epoch. Otherwise a
 // first start could fail with only a server in the epoch that cannot be elected. The next leader
-// would need its answer, but would be behind it.
+// would need its answer, but would be behind it. A server that a quorum may need does not wait.
 func (l *Leader) entersBefore(p *peer) bool {
-	s := &l.o.Succession
-	isFirstStart := s.IsEmpty && len(s.Earlier) == 0 && !l.synced.Has(l.o.ID)
-	return isFirstStart && (p.observer || l.verifier.Weight(p.id) == 0)
+	if !l.o.Succession.IsEmpty || l.synced.Has(l.o.ID) {
+		return false
+	}
+	rules := append(quorum.Lineage{l.committed.Rule(), l.lastSeen.Rule()}, l.o.Succession.Earlier...)
+	return !slices.ContainsFunc(rules, func(r quorum.Rule) bool {
+		return slices.Contains(r.Voters, p.id) && r.Verifier().Weight(p.id) != 0
+	})
 }
 
 // enterEpoch writes this leader's currentEpoch, once that is due.
