@@ -292,3 +292,28 @@ func TestFollowDeletesKeyThatItHasCreated(t *testing.T) {
 	require.NoError(t, <-done)
 	assert.Empty(t, keysWithPrefix(t, addr, "/d"))
 }
+
+func TestFollowKeepsZnodeWithDataThatSourceOnlyImplied(t *testing.T) {
+	src, write := startKeys(t, "/s/own/a")
+	c, dst := startServer(t)
+	createNodes(t, c, "/d", "/d/own=mine")
+	stop, done := follow(t, open(t, treecopy.Options{}, "etcd://"+src+"/s", dst+"/d"))
+	write("-/s/own/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/own=mine"}, tree(t, c, "/d"))
+}
+
+func TestDeleteRemovesCopiesBelowALeasedKey(t *testing.T) {
+	src, _ := startKeys(t, "/s/other")
+	conn := dialKeys(t, src)
+	lease, err := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 3600})
+	require.NoError(t, err)
+	_, err = pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("/s/a"), Lease: lease.ID})
+	require.NoError(t, err)
+	c, dst := startServer(t)
+	createNodes(t, c, "/d", "/d/a", "/d/a/stale")
+	m := open(t, treecopy.Options{Delete: true}, "etcd://"+src+"/s", dst+"/d")
+	require.NoError(t, m.Copy(t.Context()))
+	assert.Equal(t, []string{"/d/a=", "/d/other="}, tree(t, c, "/d"))
+}

@@ -212,7 +212,8 @@ func (m *Mirror) withSkippedParents(paths []string) []string {
 // planDeletion returns the removal of a node that no longer exists at the source.
 func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 	hadKey, copied := m.known[v.path]
-	if m.o.Destination.Etcd { // no key was created for a path that the source only implied
+	// A path that the source only implied was copied as no key, or as a znode without data.
+	if m.o.Destination.Etcd || (v.dst != nil && len(v.dst.data) > 0) {
 		copied = hadKey
 	}
 	delete(m.known, v.path)

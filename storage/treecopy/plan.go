@@ -40,7 +40,10 @@ func (m *Mirror) plan(v *visit) (changes []change, extra []string) {
 			m.recordOmitted(v.path)
 		}
 		if len(s.children) == 0 { // an etcd key with a lease can have keys below it
-			return nil, nil
+			if m.o.Source.Etcd && d != nil {
+				extra = m.extraChildren(v)
+			}
+			return nil, extra
 		}
 		s.noKey, s.data = true, nil
 	}
