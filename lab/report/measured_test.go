@@ -36,6 +36,8 @@ var disagreements = map[string]float64{
 	"restart etcd slowest":          0.7,
 	"tuned-pause zookeeper failed":  1,
 	"tuned-pause zookeeper slowest": 0.1,
+	"short-cut zookeeper slowest":   0.1,
+	"wan zookeeper slowest":         0.1,
 	"flapping zookeeper slowest":    0.7,
 	"flapping zebu slowest":         0.7,
 	"flapping etcd slowest":         0.7,

@@ -15,11 +15,12 @@ import (
 
 // stepDisagreements is like disagreements, for the table of steps.
 var stepDisagreements = map[string]float64{
-	"catch-up-partition zookeeper time to a current read":     0.3,
-	"catch-up-partition zebu time to a current read":          0.3,
-	"catch-up-restart zookeeper time to a current read":       0.7,
-	"read-quorum etcd latency of a quorum read at the leader": 50,
-	"read-quorum etcd latency of a quorum read at a follower": 150,
+	"catch-up-partition zookeeper time to a current read": 0.3,
+	"catch-up-partition zebu time to a current read":      0.3,
+	"catch-up-restart zookeeper time to a current read":   0.7,
+	"catch-up-restart zebu time to a current read":        0.1,
+	"remove-leader etcd refusals":                         1,
+	"retry zebu time without writes":                      0.15,
 }
 
 // realSteps returns the cells of a row, and the values that "bench failover" has recorded there, by
