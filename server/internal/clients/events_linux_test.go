@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,10 +63,10 @@ func newTLSOutbox(t *testing.T) *socketOutbox {
 
 // A reader that blocks in a write would miss the pings of its client.
 func TestReaderDoesNotWriteLargeTLSReplies(t *testing.T) {
-	o, returned := newTLSOutbox(t), make(chan bool, 1)
+	o, returned := newTLSOutbox(t), new(atomic.Bool)
 	o.add(make([]byte, 1<<20), 0)
-	go func() { o.flushReplies(); returned <- true }()
-	wait.Until(t, "the flush to return", func() bool { return len(returned) > 0 })
+	go func() { o.flushReplies(); returned.Store(true) }()
+	wait.Until(t, "the flush to return", returned.Load)
 }
 
 // The rest of the reader's own records is sent by a write that does not pass through the outbox.
