@@ -74,6 +74,10 @@ func TestWhichValuesAreSecret(t *testing.T) {
 		"ssl.keyStore.passwordPath": false,
 		"zebu.derivedPasswords":     false,
 		"etcd.authToken":            false,
+		"ssl.keyStore.pwd":          true,
+		"ssl.keyStorePass":          true,
+		"ssl.key.passphrase":        true,
+		"ssl.trustStore.pw":         true,
 	} {
 		assert.Equal(t, want, isSecret(name), name)
 	}

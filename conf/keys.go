@@ -67,7 +67,7 @@ func namesSecret(name string) bool {
 		strings.HasSuffix(n, "etcd.authtoken") {
 		return false
 	}
-	return strings.Contains(n, "password") || strings.Contains(n, "passwd") ||
+	return strings.Contains(n, "pass") || strings.Contains(n, "pwd") || strings.HasSuffix(n, "pw") ||
 		strings.Contains(n, "superdigest") || strings.Contains(n, "secret") ||
 		strings.HasSuffix(n, "token") || strings.HasSuffix(n, viewersKey)
 }
