@@ -77,6 +77,8 @@ func TestWhichValuesAreSecret(t *testing.T) {
 		"ssl.keyStore.pwd":          true,
 		"ssl.keyStorePass":          true,
 		"ssl.key.passphrase":        true,
+		"ssl.keyStore.psw":          true,
+		"ssl.keyStore.pin":          true,
 		"ssl.trustStore.pw":         true,
 	} {
 		assert.Equal(t, want, isSecret(name), name)

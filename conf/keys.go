@@ -2,6 +2,7 @@ package conf
 
 import (
 	"math"
+	"regexp"
 	"strings"
 )
 
@@ -61,13 +62,15 @@ func isSecret(name string) bool {
 	return namesSecret(name) || (index[short] == nil && namesSecret(closestKey(short)))
 }
 
+var abbreviatesPassword = regexp.MustCompile(`pwd|(pw|psw|pswd|pword|[.]pin)$`)
+
 func namesSecret(name string) bool {
 	n := strings.ToLower(name)
 	if strings.HasSuffix(n, "passwordpath") || strings.HasSuffix(n, ".derivedpasswords") ||
 		strings.HasSuffix(n, "etcd.authtoken") {
 		return false
 	}
-	return strings.Contains(n, "pass") || strings.Contains(n, "pwd") || strings.HasSuffix(n, "pw") ||
+	return strings.Contains(n, "pass") || abbreviatesPassword.MatchString(n) ||
 		strings.Contains(n, "superdigest") || strings.Contains(n, "secret") ||
 		strings.HasSuffix(n, "token") || strings.HasSuffix(n, viewersKey)
 }
