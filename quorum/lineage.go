@@ -35,6 +35,13 @@ func (l Lineage) With(c *Config) Lineage {
 	return append(slices.Clip(l), c.Rule())
 }
 
+// Includes reports whether l has each rule of other.
+func (l Lineage) Includes(other Lineage) bool {
+	return !slices.ContainsFunc(other, func(r Rule) bool {
+		return !slices.ContainsFunc(l, func(own Rule) bool { return own.String() == r.String() })
+	})
+}
+
 // LeadsTo reports whether the dynamic configuration c continues l: it was committed after each
 // rule, or has the only one. Otherwise the files of c have been edited or replaced.
 func (l Lineage) LeadsTo(c *Config) bool {

@@ -97,6 +97,8 @@ func (c *consent) admitLeader(p *proto.QuorumPacket) bool {
 	c.next = quorum.ParseLineage(lineage)
 	if c.next == nil {
 		c.next = c.voter.Lineage() // as with ZooKeeper, an older release, or an observer master
+	} else if c.next.Includes(c.voter.Lineage()) {
+		c.learner.ShareRules()
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package zab
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -211,36 +212,34 @@ func TestLearnerThatDiscardsItsHistoryGivesNoConsentForIt(t *testing.T) {
 	}
 }
 
-func TestEmptyLeaderEntersTheEpochBeforeServersThatNoQuorumNeeds(t *testing.T) {
-	three := serverIDs{1, 2, 3}
-	weighted := testConfig(three, nil, 0)
-	weighted.Groups = []quorum.Group{{ID: 1, Servers: three}}
-	weighted.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3}}
+func TestEmptyLeaderAcceptsALaterEpochOfAnEmptyVoterWithoutWeight(t *testing.T) {
 	for name, c := range map[string]struct {
-		earlier     quorum.Lineage
-		pending     *quorum.Config
-		early, late serverIDs
+		weight  int64
+		isEmpty bool
+		suffix  string
+		isAhead bool
 	}{
-		"a first start":          {nil, nil, serverIDs{2}, serverIDs{3}},
-		"an interrupted one":     {quorum.Lineage{weighted.Rule()}, nil, serverIDs{2}, serverIDs{3}},
-		"a weight before":        {rules(three), nil, serverIDs{2, 3}, nil},
-		"a weight in the future": {nil, testConfig(three, nil, 5), serverIDs{2, 3}, nil},
+		"without weight":     {0, true, hasOnlyEpoch, false},
+		"with weight":        {1, true, hasOnlyEpoch, true},
+		"with other rules":   {0, true, "", true},
+		"a leader with data": {0, false, hasOnlyEpoch, true},
 	} {
-		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming, LastSeen: c.pending}
-		o.Committed, o.Succession = weighted, Succession{Earlier: c.earlier, IsEmpty: true}
+		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
+		o.Committed, o.Succession = testConfig(serverIDs{1, 2, 3}, nil, 0), Succession{IsEmpty: c.isEmpty}
+		o.Committed.Groups = []quorum.Group{{ID: 1, Servers: serverIDs{1, 2, 3}}}
+		o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3, Value: c.weight}}
+		if !c.isEmpty {
+			o.Succession.Earlier = rules(serverIDs{1, 3})
+		}
 		l := NewLeader(o, 0)
 		p := &played{masterRole: l, t: t, leader: l}
-		p.answer(map[proto.ServerID]int{2: empty, 3: empty})
-		toldToEnter := func() (ids serverIDs) {
-			for _, m := range p.Ready().Messages {
-				if m.Packet.Type == proto.PacketNewLeader {
-					ids = append(ids, m.To)
-				}
-			}
-			return ids
-		}
-		assert.ElementsMatch(t, c.early, toldToEnter(), name)
-		l.DiskWriteDone(EnterEpoch)
-		assert.ElementsMatch(t, c.late, toldToEnter(), name)
+		info := infoPacket(3, proto.ExtDurable)
+		info.Zxid = proto.MakeZxid(1, 0)
+		p.LinkUp(3)
+		p.Recv(3, info)
+		p.answer(map[proto.ServerID]int{2: empty})
+		p.Recv(3, packet(proto.PacketAckEpoch, 0, append(proto.AppendInt32(nil, 1), c.suffix...)...))
+		assert.Equal(t, c.isAhead, errors.Is(p.Ready().Ended, ErrAhead), name)
+		assert.Equal(t, !c.isAhead, l.HasConsent(), name)
 	}
 }
