@@ -97,7 +97,7 @@ func (c *consent) admitLeader(p *proto.QuorumPacket) bool {
 	c.next = quorum.ParseLineage(lineage)
 	if c.next == nil {
 		c.next = c.voter.Lineage() // as with ZooKeeper, an older release, or an observer master
-	} else if c.next.Includes(c.voter.Lineage()) {
+	} else if own := c.voter.Lineage(); own != nil && c.next.Includes(own) {
 		c.learner.ShareRules()
 	}
 	return true

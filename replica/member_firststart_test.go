@@ -33,6 +33,8 @@ func TestInterruptedEmptyStartEnds(t *testing.T) {
 	for name, adjust := range map[string]func(*nodeOptions){
 		"static lines":     staticLines,
 		"dynamic lines":    func(*nodeOptions) {},
+		"an older server":  staticLines,
+		"an edited weight": staticLines,
 		"a pending weight": func(o *nodeOptions) { o.Committed.Version, o.LastSeen = 1<<32, raised },
 		"a pending promotion": func(o *nodeOptions) {
 			o.Committed = configWith(t, "vvo")
@@ -67,7 +69,18 @@ func TestInterruptedEmptyStartEnds(t *testing.T) {
 				o.disk.AcceptedEpoch, o.disk.CurrentEpoch = epoch, entered[o.ID]
 				o.disk.VotingRecord = old[o.ID-1].VotingRecord()
 			})
-			next.config = e.config
+			next.config = withoutWeight(t)
+			switch name {
+			case "an edited weight":
+				next.config.Weights[0].Value = 2
+			case "an older server": // its ACKEPOCH has only the epoch
+				next.filter = func(from, _ proto.ServerID, p *proto.QuorumPacket) bool {
+					if from == 3 && p.Type == proto.PacketAckEpoch {
+						p.Data = p.Data[:4]
+					}
+					return true
+				}
+			}
 			for _, n := range old {
 				next.add(n.id)
 			}
@@ -76,35 +89,20 @@ func TestInterruptedEmptyStartEnds(t *testing.T) {
 	}
 }
 
-func TestEmptyEnsembleStartsIfOnlyANonCandidateHasAnEpoch(t *testing.T) {
-	for name, config := range map[string]*quorum.Config{
-		"weight 0": withoutWeight(t), "an observer": configWith(t, "vvo"),
-	} {
-		t.Run(name, func(t *testing.T) {
-			e := stoppedCluster(t, "vvv", staticLines, func(o *nodeOptions) {
-				if o.ID == 3 {
-					o.disk = replica.Disk{Log: o.disk.Log, AcceptedEpoch: 1, CurrentEpoch: 1}
-				}
-			})
-			e.config = config
-			e.add(1)
-			e.add(2)
-			e.add(3)
-			e.wantAllServe()
-		})
-	}
-}
-
 // Servers 4 and 5 may have acknowledged writes, and only server 3 knows of them.
-func TestEmptyEnsembleWaitsForTheRuleOfANonCandidate(t *testing.T) {
-	e := stoppedCluster(t, "vvv", staticLines, func(o *nodeOptions) {
-		if o.ID == 3 {
-			o.disk = replica.Disk{Log: o.disk.Log, AcceptedEpoch: 1, CurrentEpoch: 1}
-			o.disk.VotingRecord.Lineage = `[{"voters":[3,4,5]}]`
-		}
-	})
-	e.config = withoutWeight(t)
-	nodes := []*node{e.add(1), e.add(2), e.add(3)}
-	e.pass(30 * tickTime)
-	require.False(t, slices.ContainsFunc(nodes, func(n *node) bool { return n.Serving() }))
+func TestEmptyEnsembleWaitsForTheVotersOfANonCandidate(t *testing.T) {
+	for name, record := range map[string]replica.VotingRecord{
+		"with a rule":           {Lineage: `[{"voters":[3,4,5]}]`},
+		"from an older release": {LastVoters: "3,4,5"},
+	} {
+		e := stoppedCluster(t, "vvv", staticLines, func(o *nodeOptions) {
+			if o.ID == 3 {
+				o.disk.AcceptedEpoch, o.disk.CurrentEpoch, o.disk.VotingRecord = 1, 1, record
+			}
+		})
+		e.config = withoutWeight(t)
+		nodes := []*node{e.add(1), e.add(2), e.add(3)}
+		e.pass(30 * tickTime)
+		require.False(t, slices.ContainsFunc(nodes, func(n *node) bool { return n.Serving() }), name)
+	}
 }

@@ -74,8 +74,8 @@ func (c *consent) recordAckEpoch(p *peer, suffix []byte) {
 // transaction, and no rule that the leader lacks.
 const hasOnlyEpoch = "\x04"
 
-// countsAsNew reports whether this leader ignores the epoch that p has entered. After an
-// interrupted first start, a server that cannot be elected may be the only one in that epoch.
+// countsAsNew reports whether this leader ignores the epoch that p has entered. A server that
+// cannot be elected may be alone in it, because [Leader.entersBefore] has let it go first.
 func (l *Leader) countsAsNew(p *peer, suffix []byte) bool {
 	cannotLead := p.observer || l.committedVerifier.Weight(p.id) == 0
 	return l.o.Succession.IsEmpty && cannotLead && string(suffix) == hasOnlyEpoch
@@ -132,6 +132,19 @@ func (l *Leader) HasConsent() bool { return l.phase == syncing || l.phase == bro
 func (l *Leader) hasAllQuorums(ids quorum.Set) bool {
 	lacks := func(r quorum.Rule) bool { return !l.hasQuorum(r.Verifier(), ids) }
 	return l.hasQuorum(l.verifier, ids) && !slices.ContainsFunc(l.o.Succession.Earlier, lacks)
+}
+
+// entersBefore reports whether p must wait until this leader has entered the epoch. Otherwise a
+// first start could fail with only a server in the epoch that cannot be elected. The next leader
+// would need its answer, but would be behind it. A server that a quorum may need does not wait.
+func (l *Leader) entersBefore(p *peer) bool {
+	if !l.o.Succession.IsEmpty || l.synced.Has(l.o.ID) {
+		return false
+	}
+	rules := append(quorum.Lineage{l.committed.Rule(), l.lastSeen.Rule()}, l.o.Succession.Earlier...)
+	return !slices.ContainsFunc(rules, func(r quorum.Rule) bool {
+		return slices.Contains(r.Voters, p.id) && r.Verifier().Weight(p.id) != 0
+	})
 }
 
 // enterEpoch writes this leader's currentEpoch, once that is due.

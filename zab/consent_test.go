@@ -243,3 +243,37 @@ func TestEmptyLeaderAcceptsALaterEpochOfAnEmptyVoterWithoutWeight(t *testing.T) 
 		assert.Equal(t, !c.isAhead, l.HasConsent(), name)
 	}
 }
+
+func TestEmptyLeaderEntersTheEpochBeforeServersThatNoQuorumNeeds(t *testing.T) {
+	three := serverIDs{1, 2, 3}
+	weighted := testConfig(three, nil, 0)
+	weighted.Groups = []quorum.Group{{ID: 1, Servers: three}}
+	weighted.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3}}
+	for name, c := range map[string]struct {
+		earlier     quorum.Lineage
+		pending     *quorum.Config
+		early, late serverIDs
+	}{
+		"a first start":          {nil, nil, serverIDs{2}, serverIDs{3}},
+		"an interrupted one":     {quorum.Lineage{weighted.Rule()}, nil, serverIDs{2}, serverIDs{3}},
+		"a weight before":        {rules(three), nil, serverIDs{2, 3}, nil},
+		"a weight in the future": {nil, testConfig(three, nil, 5), serverIDs{2, 3}, nil},
+	} {
+		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming, LastSeen: c.pending}
+		o.Committed, o.Succession = weighted, Succession{Earlier: c.earlier, IsEmpty: true}
+		l := NewLeader(o, 0)
+		p := &played{masterRole: l, t: t, leader: l}
+		p.answer(map[proto.ServerID]int{2: empty, 3: empty})
+		toldToEnter := func() (ids serverIDs) {
+			for _, m := range p.Ready().Messages {
+				if m.Packet.Type == proto.PacketNewLeader {
+					ids = append(ids, m.To)
+				}
+			}
+			return ids
+		}
+		assert.ElementsMatch(t, c.early, toldToEnter(), name)
+		l.DiskWriteDone(EnterEpoch)
+		assert.ElementsMatch(t, c.late, toldToEnter(), name)
+	}
+}
