@@ -86,7 +86,7 @@ func (f *restoreFlags) runPath(cmd *cobra.Command, args []string) error {
 	if f.source.Store != nil {
 		defer f.source.Close()
 		err := p.output.run(cmd, func(ctx context.Context, out *backups.Output) (err error) {
-			p.restore.Dir, err = f.source.Download(ctx, &p.restore.Target, job.NeedsLaterCounters(), out)
+			p.restore.Dir, p.restore.Later, err = f.source.Download(ctx, &p.restore.Target, out)
 			return err
 		})
 		if err != nil {

@@ -17,6 +17,9 @@ import (
 // LogFile is the name of the only data file that grows.
 const LogFile = logName
 
+// ZnodesFile is the name of the file with the snapshot of the znodes.
+const ZnodesFile = znodesName
+
 // List returns the backups in a directory, which may be empty or missing. The oldest is first.
 func List(path string) ([]*Backup, error) {
 	d, err := readDir(path)

@@ -12,12 +12,27 @@ import (
 )
 
 // backups is a directory of backups. Their logs can overlap.
-type backups struct{ dir *backup.Dir }
+type backups struct {
+	dir   *backup.Dir
+	fetch Fetch // nil if the files are local
+}
 
-func (s backups) Read(ctx context.Context, r Reader) error {
+// Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot. The
+// copy is needed until the next call.
+type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error)
+
+// Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
+func Remote(d *backup.Dir, fetch Fetch) Source { return backups{d, fetch} }
+
+func (s backups) Read(ctx context.Context, r Reader) (err error) {
 	var damage error
 	last, end := proto.Zxid(-1), proto.Zxid(-1) // end is where the logs so far should end
 	for _, b := range s.dir.Backups {
+		if s.fetch != nil {
+			if b, err = s.fetch(ctx, b, b.First.Zxid > last); err != nil {
+				return err
+			}
+		}
 		if b.First.Zxid > last {
 			if err := beginBackup(r, b, last, damage); err != nil {
 				return err

@@ -24,7 +24,7 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 	if b, ok := source.(backups); ok {
 		isEarlier := func(b *backup.Backup) bool { return b.Last.Zxid < s.Zxid }
 		later := slices.DeleteFunc(slices.Clone(b.dir.Backups), isEarlier)
-		source = backups{&backup.Dir{Backups: later}}
+		source = backups{&backup.Dir{Backups: later}, b.fetch}
 	}
 	r := counterReader{counters: counters{state: s, highest: map[string]int32{}}, stopped: ctx.Err}
 	err := source.Read(ctx, &r)

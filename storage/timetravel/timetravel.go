@@ -138,7 +138,7 @@ func Open(dir, logDir, path string) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return backups{d}, nil
+	return backups{dir: d}, nil
 }
 
 // TimeOf returns the time of a transaction, in UTC.

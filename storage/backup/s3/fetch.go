@@ -56,6 +56,21 @@ func (s *Series) Fetch(
 	return chosen.Path, b.SaveManifest()
 }
 
+// FetchLog downloads the log of a backup into the empty directory dir, and with znodes also that
+// part of its snapshot.
+func (s *Series) FetchLog(
+	ctx context.Context, from *backup.Backup, znodes bool, dir string,
+) (*backup.Backup, error) {
+	d, chain := download{Series: s, progress: func(string, int64, int64) {}}, s.chains[from]
+	b := &backup.Backup{Path: dir, Manifest: *from.WithoutLog()}
+	if znodes {
+		if err := d.file(ctx, chain[0], b, backup.ZnodesFile, b.Znodes.Size); err != nil {
+			return nil, err
+		}
+	}
+	return b, d.logs(ctx, chain, b)
+}
+
 func (s *Series) choose(t backup.Target) (*backup.Backup, error) {
 	earlier := slices.DeleteFunc(slices.Clone(s.Dir.Backups), func(b *backup.Backup) bool {
 		return !b.BeginsBy(t)

@@ -1,10 +1,11 @@
 package backups
 
 import (
+	"cmp"
 	"context"
-	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"zebu/internal/sys/vfs"
@@ -51,45 +52,40 @@ func UseTimeOfBackup(t *backup.Target, d *backup.Dir, name string) {
 	}
 }
 
-// Download fetches the backup for a target from the store. It returns a temporary directory.
-// needsCounters adds the later logs, for [timetravel.State.LaterCounters].
+// Download fetches the backup for a target from the store. It returns a temporary directory, and
+// the source of [timetravel.State.LaterCounters].
 func (s *Source) Download(
-	ctx context.Context, t *backup.Target, needsCounters bool, out *Output,
-) (string, error) {
-	d, err := s.open(ctx, t, out)
+	ctx context.Context, t *backup.Target, out *Output,
+) (dir string, later timetravel.Source, err error) {
+	all, err := s.open(ctx, t, out)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	var laterErr error
-	if needsCounters {
-		end := firstAfterGap(d, *t)
-		s.series.Through = new(max(*s.Through, end))
-		_, laterErr = s.fetch(ctx, *t, out)
-		if laterErr == nil {
-			if end != math.MaxInt64 {
-				out.warnf("%s: the backups after the gap are not read", timetravel.MayReuseNumbers)
-			}
-			return s.tmp, nil
-		}
-		s.Close()
-		s.series.Through = s.Through
+	url, err := s.fetch(ctx, *t, out)
+	if err != nil {
+		return "", nil, err
 	}
-	_, err = s.fetch(ctx, *t, out)
-	if err == nil && laterErr != nil {
-		out.warnf("%s: %v", timetravel.MayReuseNumbers, laterErr)
+	d, err := backup.Open(s.tmp)
+	if err != nil {
+		return "", nil, err
 	}
-	return s.tmp, err
+	chosen := slices.IndexFunc(all.Backups, func(b *backup.Backup) bool { return b.Path == url })
+	d.Backups = append(d.Backups, all.Backups[chosen+1:]...)
+	return s.tmp, timetravel.Remote(d, s.fetchLater), nil
 }
 
-// firstAfterGap returns the first zxid of the log that follows the first gap after a target.
-// The download ends there with a warning.
-func firstAfterGap(d *backup.Dir, t backup.Target) proto.Zxid {
-	for _, b := range d.Backups {
-		if !b.BeginsBy(t) && !b.Continues {
-			return b.First.Zxid + 1
-		}
+// fetchLater is the [timetravel.Fetch] of Download. Each copy replaces the previous one.
+func (s *Source) fetchLater(
+	ctx context.Context, b *backup.Backup, znodes bool,
+) (*backup.Backup, error) {
+	if b.Path == s.tmp {
+		return b, nil
 	}
-	return math.MaxInt64
+	dir := filepath.Join(s.tmp, "later")
+	if err := cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+		return nil, err
+	}
+	return s.series.FetchLog(ctx, b, znodes, dir)
 }
 
 func (s *Source) fetch(ctx context.Context, t backup.Target, out *Output) (url string, err error) {

@@ -3,6 +3,7 @@ package backups
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 
 	"zebu/internal/text/ui"
 	"zebu/proto"
+	"zebu/storage"
 	"zebu/storage/backup"
 	"zebu/storage/backup/s3"
 	"zebu/storage/timetravel"
@@ -54,6 +56,9 @@ func writeBackup(t *testing.T, dir string, previous *backup.Backup, continues bo
 	b := new(backup.Backup)
 	b.Series, b.Number, b.Continues = strings.Repeat("A", 26), previous.Number+1, continues
 	b.First.Zxid, b.First.Time = previous.Last.Zxid, time.Unix(1e9+int64(b.Number)*60, 0)
+	if !continues {
+		b.First.Zxid += 10
+	}
 	b.Last, b.Path = b.First, filepath.Join(dir, b.Name())
 	_, _ = b.Znodes.Write([]byte("tree"))
 	b.Log.CRC = b.Znodes.CRC
@@ -74,7 +79,7 @@ func writeBackup(t *testing.T, dir string, previous *backup.Backup, continues bo
 	return b
 }
 
-func TestDownloadAddsLaterLogsForCounters(t *testing.T) {
+func TestDownloadReadsLaterBackups(t *testing.T) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"} {
 		t.Setenv(name, "made-up")
 	}
@@ -85,35 +90,62 @@ func TestDownloadAddsLaterLogsForCounters(t *testing.T) {
 	defer server.Close()
 	store := must.Get(s3.Open("s3://bucket/p", s3.Options{Endpoint: server.URL}))(t)
 	all := []*backup.Backup{{}}
-	for i, continues := range []bool{false, true, true, false} {
+	for i, continues := range []bool{false, true, true, false, true} {
 		all = append(all, writeBackup(t, dir, all[i], continues))
 	}
 	uploader := &s3.Uploader{Store: store, Path: dir, Uploaded: func(*backup.Backup, string) {}}
 	require.NoError(t, uploader.Flush(t.Context()))
 
-	download := func(needsCounters bool) (last proto.Zxid, warnings string) {
-		var text strings.Builder
+	drop := func(part string) {
+		for key := range objects.Range {
+			if strings.Contains(key.(string), part) {
+				objects.Delete(key)
+			}
+		}
+	}
+	read := func() (string, error) {
 		source := &Source{Store: store, Through: new(proto.Zxid)}
 		defer source.Close()
-		target, out := &backup.Target{Time: &all[1].Last.Time}, NewOutput(ui.Results{}, &text)
-		dir := must.Get(source.Download(t.Context(), target, needsCounters, out))(t)
-		return must.Get(backup.Open(dir))(t).Backups[0].Last.Zxid, text.String()
+		target, out := &backup.Target{Time: &all[1].Last.Time}, NewOutput(ui.Results{}, io.Discard)
+		dir, later, err := source.Download(t.Context(), target, out)
+		require.NoError(t, err)
+		assert.Equal(t, all[1].Last.Zxid, must.Get(backup.Open(dir))(t).Backups[0].Last.Zxid)
+		var r transcript
+		err = later.Read(t.Context(), &r)
+		return r.String(), err
 	}
-	last, warnings := download(false)
-	assert.Equal(t, all[1].Last.Zxid, last)
-	assert.NotContains(t, warnings, timetravel.MayReuseNumbers)
+	text, err := read()
+	require.NoError(t, err)
+	assert.Equal(t, "znodes 11 12 13 14 15 16 gap znodes 27 28 29 30 ", text)
 
-	last, warnings = download(true)
-	assert.Equal(t, all[3].Last.Zxid, last)
-	assert.Contains(t, warnings, "does not continue the log")
-	assert.Contains(t, warnings, timetravel.MayReuseNumbers)
+	drop(all[4].Name())
+	text, err = read()
+	require.NoError(t, err)
+	assert.Equal(t, "znodes 11 12 13 14 15 16 gap znodes 29 30 ", text)
 
 	for key := range objects.Range {
-		if strings.Contains(key.(string), all[2].Name()+"/log") {
+		if strings.Contains(key.(string), all[3].Name()+"/log") {
 			objects.Store(key, []byte("corrupt"))
 		}
 	}
-	last, warnings = download(true)
-	assert.Equal(t, all[1].Last.Zxid, last, "a later log must not prevent the restore")
-	assert.Contains(t, warnings, timetravel.MayReuseNumbers)
+	text, err = read()
+	require.ErrorContains(t, err, "corrupt")
+	assert.Equal(t, "znodes 11 12 13 14 ", text)
+}
+
+// transcript is a [timetravel.Reader] that lists what it gets.
+type transcript struct{ strings.Builder }
+
+func (r *transcript) Gap(timetravel.Gap) error { r.WriteString("gap "); return nil }
+
+func (r *transcript) Begin(run *timetravel.Run) error {
+	if !errors.Is(run.Znodes(storage.NopBuilder{}), os.ErrNotExist) { // the tree is made up
+		r.WriteString("znodes ")
+	}
+	return nil
+}
+
+func (r *transcript) Txn(rec *storage.Record) error {
+	fmt.Fprintf(r, "%d ", int64(rec.Header.Zxid))
+	return nil
 }
