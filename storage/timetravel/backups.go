@@ -1,6 +1,7 @@
 package timetravel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -18,20 +19,21 @@ type backups struct {
 }
 
 // Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot. The
-// copy is needed until the next call.
+// copy is needed until the next call. With an error, it is the intact part, or nil.
 type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error)
 
 // Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
 func Remote(d *backup.Dir, fetch Fetch) Source { return backups{d, fetch} }
 
 func (s backups) Read(ctx context.Context, r Reader) (err error) {
-	var damage error
+	var damage, unfetched error
 	last, end := proto.Zxid(-1), proto.Zxid(-1) // end is where the logs so far should end
 	for _, b := range s.dir.Backups {
 		if s.fetch != nil {
-			if b, err = s.fetch(ctx, b, b.First.Zxid > last); err != nil {
+			if b, err = s.fetch(ctx, b, b.First.Zxid > last); b == nil {
 				return err
 			}
+			unfetched = cmp.Or(unfetched, err)
 		}
 		if b.First.Zxid > last {
 			if err := beginBackup(r, b, last, damage); err != nil {
@@ -63,7 +65,7 @@ func (s backups) Read(ctx context.Context, r Reader) (err error) {
 	if damage != nil {
 		return r.Gap(Gap{After: last, Damage: damage})
 	}
-	return nil
+	return unfetched
 }
 
 // beginBackup begins a run with the snapshot of b. last is -1 if it is the first run.

@@ -21,14 +21,20 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 	if s.Tree == nil {
 		return nil, nil
 	}
+	var diverged error
 	if b, ok := source.(backups); ok {
+		for i, next := range b.dir.Backups[1:] {
+			if a := b.dir.Backups[i]; a.Last.Zxid >= s.Zxid && backup.Diverged(a, next) {
+				diverged = backup.ErrTwoHistories // the zxids that both have are read only once
+			}
+		}
 		isEarlier := func(b *backup.Backup) bool { return b.Last.Zxid < s.Zxid }
 		later := slices.DeleteFunc(slices.Clone(b.dir.Backups), isEarlier)
 		source = backups{&backup.Dir{Backups: later}, b.fetch}
 	}
 	r := counterReader{counters: counters{state: s, highest: map[string]int32{}}, stopped: ctx.Err}
 	err := source.Read(ctx, &r)
-	if err = cmp.Or(err, r.gap); err != nil {
+	if err = cmp.Or(err, r.gap, diverged); err != nil {
 		err = fmt.Errorf("%s: %w", MayReuseNumbers, err)
 	}
 	return r.highest, err

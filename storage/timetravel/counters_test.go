@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
 	"zebu/storage/backup"
@@ -67,4 +69,12 @@ func TestLaterCountersInBackups(t *testing.T) {
 	all := newSeries(t, "0-3", "3-3", "6-6")
 	assert.Regexp(t, `^map\[/:4\] ?sequence .* between 0x3 and 0x7$`, laterCounters(t, all.open(t, "0-3 3-3 6-6"), 3))
 	assert.Equal(t, "map[] <nil>", laterCounters(t, all.open(t, "0-3 6-6"), 6))
+}
+
+func TestLaterCountersOfDivergedBackups(t *testing.T) {
+	all := newSeries(t, "0-3", "3-6", "4-5")
+	rolledBack := all["4-5"]
+	rolledBack.First.Time = rolledBack.First.Time.Add(time.Hour)
+	require.NoError(t, rolledBack.SaveManifest())
+	assert.Regexp(t, `^map\[/:4\] ?sequence numbers `, laterCounters(t, all.open(t, "0-3 3-6 4-5"), 3))
 }

@@ -57,18 +57,22 @@ func (s *Series) Fetch(
 }
 
 // FetchLog downloads the log of a backup into the empty directory dir, and with znodes also that
-// part of its snapshot.
+// part of its snapshot. If an object is unreadable, it returns the intact part with the error.
 func (s *Series) FetchLog(
 	ctx context.Context, from *backup.Backup, znodes bool, dir string,
-) (*backup.Backup, error) {
+) (b *backup.Backup, err error) {
 	d, chain := download{Series: s, progress: func(string, int64, int64) {}}, s.chains[from]
-	b := &backup.Backup{Path: dir, Manifest: *from.WithoutLog()}
+	b = &backup.Backup{Path: dir, Manifest: *from.WithoutLog()}
 	if znodes {
-		if err := d.file(ctx, chain[0], b, backup.ZnodesFile, b.Znodes.Size); err != nil {
-			return nil, err
-		}
+		err = d.file(ctx, chain[0], b, backup.ZnodesFile, b.Znodes.Size)
 	}
-	return b, d.logs(ctx, chain, b)
+	if err == nil || isUnreadable(err) {
+		err = cmp.Or(d.logs(ctx, chain, b), err)
+	}
+	if err != nil && !isUnreadable(err) {
+		return nil, err
+	}
+	return b, err
 }
 
 func (s *Series) choose(t backup.Target) (*backup.Backup, error) {

@@ -123,14 +123,20 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "znodes 11 12 13 14 15 16 gap znodes 29 30 ", text)
 
-	for key := range objects.Range {
-		if strings.Contains(key.(string), all[3].Name()+"/log") {
-			objects.Store(key, []byte("corrupt"))
+	for _, c := range [][2]string{
+		{all[2].Name() + "/log", "znodes 11 12 gap znodes 15 16 gap znodes 29 30 "},
+		{all[5].Name() + "/znodes", "znodes 11 12 gap znodes 15 16 gap znodes 29 30 "},
+		{all[5].Name() + "/log", "znodes 11 12 gap znodes 15 16 gap znodes "},
+	} {
+		for key := range objects.Range {
+			if strings.Contains(key.(string), c[0]) {
+				objects.Store(key, []byte("corrupt"))
+			}
 		}
+		text, err = read()
+		require.ErrorContains(t, err, "corrupt")
+		assert.Equal(t, c[1], text, c[0])
 	}
-	text, err = read()
-	require.ErrorContains(t, err, "corrupt")
-	assert.Equal(t, "znodes 11 12 13 14 ", text)
 }
 
 // transcript is a [timetravel.Reader] that lists what it gets.
