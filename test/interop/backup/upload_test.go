@@ -128,9 +128,15 @@ func TestRestoreReadsLaterUploadsForCounters(t *testing.T) {
 	n.create("/q/item")
 	awaitUploaded(n, metrics)
 	p.stop()
+	restore := func(pattern, next string) {
+		to := startNode(t)
+		s.restore(0, pattern, "--zxid="+z.String(), "--path=/q", "--to", to.client)
+		assert.Equal(t, next, to.connect().MustCreate("/q/", "", zk.FlagSequence))
+	}
+	restore("1 sequence counter advanced", "/q/0000000001")
+	n.create("/q/in-a-gap")
 	s.backup(0, "", n.admin, dir)
-	s.restore(0, "warning: .*does not continue the log.*1 sequence counter advanced",
-		"--zxid="+z.String(), "--path=/q", "--to", startNode(t).client)
+	restore("warning: sequence numbers .*1 sequence counter advanced", "/q/0000000002")
 }
 
 func TestUploadAfterAnOutage(t *testing.T) {
