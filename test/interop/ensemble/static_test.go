@@ -141,7 +141,7 @@ func addSecondVoter(all []*machine) []*machine {
 	all[2].die()
 	all[1].die()
 	const keepOne = "sed -i '/^server.[23]=/d' /etc/zebu/zoo.cfg"
-	all[0].run(keepOne + restart)
+	all[0].run("systemctl stop zebu; " + keepOne + "; " + acceptLoss + "; systemctl start zebu")
 	awaitServing(all[:1])
 	all[3].run(copyConfig + "; " + keepOne + "; sed -i /^db.autocreate/d /etc/zebu/zoo.cfg")
 	add(all[:1], all[3])

@@ -46,7 +46,7 @@ func upgradeFrom(t *testing.T, release peers.Release, etcdFlags, rolling bool) {
 	}
 	s.startLoad(1)
 	if rolling {
-		s.roll(peertest.Zebu(t))
+		s.roll(peertest.Zebu(t), false)
 		s.rollBack(released)
 	} else {
 		s.replaceAll(peertest.Zebu(t))
@@ -80,7 +80,7 @@ func (s *chaosRun) rollBack(released *peers.Zebu) {
 	later.MustSync()
 	require.False(s.T, session.IsMarked(proto.SessionID(later.SessionID())), "a new secret password")
 	later.Close()
-	s.roll(released)
+	s.roll(released, true)
 	awaitClient()
 	assert.Equal(s.T, id, c.SessionID(), "the session after the rollback")
 	c.Close()
@@ -101,12 +101,15 @@ func (s *chaosRun) replaceAll(program *peers.Zebu) {
 
 // roll gives the members a program in turn, the leader last. It kills the leader in each mix of
 // versions.
-func (s *chaosRun) roll(program *peers.Zebu) {
+func (s *chaosRun) roll(program *peers.Zebu, isDowngrade bool) {
 	s.awaitProgress()
 	leader := s.awaitLeader()
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })
 	for _, m := range append(s.others(leader), leader) {
 		s.Stop(m.ID)
+		if s.etcdFlags && isDowngrade { // the step that this file describes
+			require.NoError(s.T, os.Remove(filepath.Join(m.Dir, "data", "member")))
+		}
 		s.install(m, program)
 		s.Launch(m.ID)
 		s.awaitAllServe()
