@@ -136,8 +136,8 @@ func checkNumbers(t *testing.T, a article) {
 		return fmt.Sprintf("<!-- measured %s: %s -->\n%s<!-- end -->", m[1], m[2], table)
 	})
 	switch {
-	case blocks < 3:
-		t.Errorf("only %d tables of measures", blocks)
+	case blocks == 0 || blocks != strings.Count(doc, "<!-- measured"):
+		t.Errorf("%s: only %d tables of measures are well-formed", a.file(), blocks)
 	case renewed == doc:
 	case *update:
 		require.NoError(t, os.WriteFile(a.file(), []byte(renewed), 0o644))
