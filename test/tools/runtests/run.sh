@@ -166,7 +166,7 @@ rest)
 long)
   export ZEBU_TESTS=long
   # The low-priority tests may get little CPU time until all others have finished.
-  timeout=150m
+  timeout=4h
   skip='^Test(Damage|DamageCheckerSeesLoss|Habits|Upgrade|Storms|Applications'
   skip="$skip|EtcdSuite|KubernetesStorage|KubernetesAPIServer)\$"
   compute_beside 'Long|Cases|Rounds|NeedLong'
