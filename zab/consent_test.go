@@ -227,7 +227,8 @@ func TestEmptyLeaderAcceptsALaterEpochOfAnEmptyVoterWithoutWeight(t *testing.T) 
 		o := LeaderOptions{ID: 1, Log: NewCommitLog(0), Timing: playedTiming}
 		o.Committed, o.Succession = testConfig(serverIDs{1, 2, 3}, nil, 0), Succession{IsEmpty: c.isEmpty}
 		o.Committed.Groups = []quorum.Group{{ID: 1, Servers: serverIDs{1, 2, 3}}}
-		o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3, Value: c.weight}}
+		o.Committed.Weights = []quorum.Weight{{ID: 1, Value: 1}, {ID: 2, Value: 1}, {ID: 3}}
+		o.Committed.Weights[2].Value = c.weight
 		if !c.isEmpty {
 			o.Succession.Earlier = rules(serverIDs{1, 3})
 		}

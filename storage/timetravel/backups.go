@@ -18,8 +18,8 @@ type backups struct {
 	fetch Fetch // nil if the files are local
 }
 
-// Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot. The
-// copy is needed until the next call. With an error, it is the intact part, or nil.
+// Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot.
+// The copy is needed until the next call. With an error, it is the intact part, or nil.
 type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error)
 
 // Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
