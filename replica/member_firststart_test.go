@@ -51,12 +51,12 @@ func TestInterruptedEmptyStartEnds(t *testing.T) {
 			var epoch proto.Epoch
 			entered := map[proto.ServerID]proto.Epoch{}
 			e.filter = func(from, to proto.ServerID, p *proto.QuorumPacket) bool {
-				switch {
-				case p.Type == proto.PacketAckEpoch:
+				switch p.Type {
+				case proto.PacketAckEpoch:
 					e.nodes[to].diskHangs = true
-				case p.Type == proto.PacketLeaderInfo:
+				case proto.PacketLeaderInfo:
 					epoch = p.Zxid.Epoch()
-				case p.Type == proto.PacketAck:
+				case proto.PacketAck:
 					entered[from] = epoch
 				}
 				return to != 1 || p.Type == proto.PacketLeaderInfo
