@@ -98,7 +98,7 @@ func (c *consent) admitLeader(p *proto.QuorumPacket) bool {
 	if c.next == nil {
 		c.next = c.voter.Lineage() // as with ZooKeeper, an older release, or an observer master
 	} else if own := c.voter.Lineage(); own != nil && c.next.Includes(own) {
-		c.learner.ShareRules()
+		c.learner.SetRulesKnown()
 	}
 	return true
 }

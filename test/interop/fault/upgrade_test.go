@@ -107,7 +107,7 @@ func (s *chaosRun) roll(program *peers.Zebu, isDowngrade bool) {
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })
 	for _, m := range append(s.others(leader), leader) {
 		s.Stop(m.ID)
-		if s.etcdFlags && isDowngrade { // the step that this file describes
+		if s.etcdFlags && isDowngrade { // 0.9.0 refuses the file DIR/member
 			require.NoError(s.T, os.Remove(filepath.Join(m.Dir, "data", "member")))
 		}
 		s.install(m, program)
