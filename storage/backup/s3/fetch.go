@@ -57,7 +57,8 @@ func (s *Series) Fetch(
 }
 
 // FetchLog downloads the log of a backup into the empty directory dir, and with znodes also that
-// part of its snapshot. If an object is unreadable, it returns the intact part with the error.
+// part of its snapshot. If an object is unreadable, it returns the intact part with the error. If
+// the store is unavailable, it returns only the error.
 func (s *Series) FetchLog(
 	ctx context.Context, from *backup.Backup, znodes bool, dir string,
 ) (b *backup.Backup, err error) {
@@ -66,10 +67,11 @@ func (s *Series) FetchLog(
 	if znodes {
 		err = d.file(ctx, chain[0], b, backup.ZnodesFile, b.Znodes.Size)
 	}
-	if err == nil || isUnreadable(err) {
+	goesOn := func() bool { return err == nil || (isUnreadable(err) && d.failures.Load() == 0) }
+	if goesOn() {
 		err = cmp.Or(d.logs(ctx, chain, b), err)
 	}
-	if err != nil && !isUnreadable(err) {
+	if !goesOn() {
 		return nil, err
 	}
 	return b, err
@@ -108,6 +110,7 @@ type download struct {
 	*Series
 	progress backup.Progress
 	total    int64
+	failures atomic.Int64 // downloads for which the store was unavailable
 
 	mu   sync.Mutex
 	done int64
@@ -195,19 +198,18 @@ func (d *download) file(
 // pieces downloads into f. It skips the rest once the store seems to be down.
 func (d *download) pieces(ctx context.Context, pieces []piece, f io.WriterAt) ([]fetched, error) {
 	results := make([]fetched, len(pieces))
-	var failures atomic.Int64
 	g, running := errgroup.WithContext(ctx)
 	g.SetLimit(parallelDownloads)
 	for i, p := range pieces {
 		g.Go(func() error {
-			if failures.Load() >= parallelDownloads {
+			if d.failures.Load() >= parallelDownloads {
 				results[i] = fetched{piece: p, err: errors.New("too many downloads have failed")}
 				return nil
 			}
 			m, data, err := d.store.read(running, p)
 			results[i] = fetched{p, m, crc32.ChecksumIEEE(data), err}
 			if err != nil && !isUnreadable(err) {
-				failures.Add(1)
+				d.failures.Add(1)
 			}
 			d.report(len(data))
 			_, err = f.WriteAt(data, p.start)

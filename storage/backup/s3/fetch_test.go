@@ -335,3 +335,23 @@ func TestOnlyTheRightObjectIsDecoded(t *testing.T) {
 		}
 	}
 }
+
+
+// Each further download would wait for the store again.
+func TestFetchLogGoesOnAfterDamageButNotAfterAnOutage(t *testing.T) {
+	s := newSite(t)
+	s.play("a.b.")
+	series := must.Get(s.store.Series(t.Context(), backup.Target{}, func(error) {}))(t)
+	fetch := func() *backup.Backup {
+		b, err := series.FetchLog(t.Context(), series.Dir.Backups[0], true, t.TempDir())
+		assert.Error(t, err)
+		return b
+	}
+	for _, file := range []string{"/log", "/znodes"} {
+		s.refuse(file)
+		assert.Nil(t, fetch(), file)
+	}
+	clear(s.refused)
+	s.lose("/znodes")
+	assert.EqualValues(t, 2, fetch().Last.Zxid)
+}
