@@ -1,7 +1,6 @@
 package timetravel
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -25,16 +24,10 @@ type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Bac
 // Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
 func Remote(d *backup.Dir, fetch Fetch) Source { return backups{d, fetch} }
 
-func (s backups) Read(ctx context.Context, r Reader) (err error) {
-	var damage, unfetched error
+func (s backups) Read(ctx context.Context, r Reader) error {
+	var damage error
 	last, end := proto.Zxid(-1), proto.Zxid(-1) // end is where the logs so far should end
 	for _, b := range s.dir.Backups {
-		if s.fetch != nil {
-			if b, err = s.fetch(ctx, b, b.First.Zxid > last); b == nil {
-				return err
-			}
-			unfetched = cmp.Or(unfetched, err)
-		}
 		if b.First.Zxid > last {
 			if err := beginBackup(r, b, last, damage); err != nil {
 				return err
@@ -65,7 +58,7 @@ func (s backups) Read(ctx context.Context, r Reader) (err error) {
 	if damage != nil {
 		return r.Gap(Gap{After: last, Damage: damage})
 	}
-	return unfetched
+	return nil
 }
 
 // beginBackup begins a run with the snapshot of b. last is -1 if it is the first run.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -21,20 +20,14 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 	if s.Tree == nil {
 		return nil, nil
 	}
-	var diverged error
-	if b, ok := source.(backups); ok {
-		for i, next := range b.dir.Backups[1:] {
-			if a := b.dir.Backups[i]; a.Last.Zxid >= s.Zxid && backup.Diverged(a, next) {
-				diverged = backup.ErrTwoHistories // the zxids that both have are read only once
-			}
-		}
-		isEarlier := func(b *backup.Backup) bool { return b.Last.Zxid < s.Zxid }
-		later := slices.DeleteFunc(slices.Clone(b.dir.Backups), isEarlier)
-		source = backups{&backup.Dir{Backups: later}, b.fetch}
-	}
 	r := counterReader{counters: counters{state: s, highest: map[string]int32{}}, stopped: ctx.Err}
-	err := source.Read(ctx, &r)
-	if err = cmp.Or(err, r.gap, diverged); err != nil {
+	var err error
+	if b, ok := source.(backups); ok {
+		err = r.readBackups(ctx, b)
+	} else {
+		err = source.Read(ctx, &r)
+	}
+	if err = cmp.Or(err, r.gap); err != nil {
 		err = fmt.Errorf("%s: %w", MayReuseNumbers, err)
 	}
 	return r.highest, err
@@ -77,18 +70,63 @@ func (r *counterReader) Gap(g Gap) error {
 	return nil
 }
 
-// Begin reads the snapshot after a gap. Only its end shows whether it is corrupt.
+// Begin reads the snapshot after a gap. If that is corrupt, the gap is only longer.
 func (r *counterReader) Begin(run *Run) error {
-	if r.gap == nil || run.Znodes == nil {
-		return nil
-	}
-	found := counters{state: r.state, highest: map[string]int32{}}
-	if run.Znodes(&found) == nil { // otherwise the gap is only longer
-		for name, counter := range found.highest {
-			r.raise(name, counter)
-		}
+	if r.gap != nil && run.Znodes != nil {
+		_ = r.readSnapshot(run.Znodes)
 	}
 	return r.stopped()
+}
+
+// readSnapshot takes no counter from a corrupt snapshot. Only its end shows whether it is.
+func (r *counterReader) readSnapshot(read func(storage.Builder) error) error {
+	found := counters{state: r.state, highest: map[string]int32{}}
+	if err := read(&found); err != nil {
+		return err
+	}
+	for name, counter := range found.highest {
+		r.raise(name, counter)
+	}
+	return nil
+}
+
+// readBackups reads all later logs, and each snapshot that the logs before it do not reach.
+// Overlaps do not change a maximum, so it also reads both sides of a fork.
+func (r *counterReader) readBackups(ctx context.Context, s backups) (warning error) {
+	var previous *backup.Backup
+	known := r.state.Zxid // the counters at this zxid have been read
+	for _, b := range s.dir.Backups {
+		if b.Last.Zxid < r.state.Zxid {
+			continue
+		}
+		if previous != nil && backup.Diverged(previous, b) {
+			known, warning = r.state.Zxid, fmt.Errorf("%w: %s and %s",
+				backup.ErrTwoHistories, previous.Name(), b.Name())
+		}
+		previous = b
+		var err error
+		isAfterGap := b.First.Zxid > known
+		if s.fetch != nil {
+			if b, err = s.fetch(ctx, b, isAfterGap); b == nil {
+				return err
+			}
+		}
+		if isAfterGap {
+			_ = r.Gap(Gap{After: known, Before: b.First.Zxid + 1})
+			err = cmp.Or(err, r.readSnapshot(b.ReadZnodes))
+		}
+		if b.Last.Zxid > known {
+			err = cmp.Or(err, b.ReadLog(ctx, r.Txn))
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err == nil {
+			known = max(known, b.Last.Zxid)
+		}
+		warning = cmp.Or(warning, err)
+	}
+	return warning
 }
 
 func (r *counterReader) Txn(rec *storage.Record) error {

@@ -2,6 +2,7 @@ package timetravel_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -71,10 +72,24 @@ func TestLaterCountersInBackups(t *testing.T) {
 	assert.Equal(t, "map[] <nil>", laterCounters(t, all.open(t, "0-3 6-6"), 6))
 }
 
+func TestLaterCountersAfterDamage(t *testing.T) {
+	all := newSeries(t, "0-3", "3-6", "6-6", "6-7")
+	assert.Equal(t, "map[/:5] <nil>", laterCounters(t, all.open(t, "0-3 3-6 6-6 6-7"), 3))
+	assert.Equal(t, "map[/:5] <nil>", laterCounters(t, all.open(t, "3-6:node-4 6-7"), 6))
+
+	snapshot := filepath.Join(all["6-6"].Path, backup.ZnodesFile)
+	require.NoError(t, os.WriteFile(snapshot, make([]byte, all["6-6"].Znodes.Size), 0o600))
+	all["6-7"].Manifest = *all["6-7"].WithoutLog() // only its snapshot has the counter
+	require.NoError(t, all["6-7"].SaveManifest())
+	got := laterCounters(t, all.open(t, "0-3 3-6:node-4 6-6 6-7"), 3)
+	assert.Regexp(t, `^map\[/:4\] ?sequence .* corrupt`, got)
+}
+
 func TestLaterCountersOfDivergedBackups(t *testing.T) {
 	all := newSeries(t, "0-3", "3-6", "4-5")
 	rolledBack := all["4-5"]
 	rolledBack.First.Time = rolledBack.First.Time.Add(time.Hour)
 	require.NoError(t, rolledBack.SaveManifest())
-	assert.Regexp(t, `^map\[/:4\] ?sequence numbers `, laterCounters(t, all.open(t, "0-3 3-6 4-5"), 3))
+	assert.Regexp(t, `^map\[/:4\] ?sequence .* two histories.* 000002-.* 000003-`,
+		laterCounters(t, all.open(t, "0-3 3-6 4-5"), 3))
 }

@@ -3,7 +3,6 @@ package backups
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -20,11 +19,11 @@ import (
 
 	"zebu/internal/text/ui"
 	"zebu/proto"
-	"zebu/storage"
 	"zebu/storage/backup"
 	"zebu/storage/backup/s3"
 	"zebu/storage/timetravel"
 	"zebu/test/harness/must"
+	"zebu/znode"
 )
 
 // bucket is an S3 server that has the objects by key.
@@ -51,7 +50,8 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// writeBackup writes the backup after previous. Its log has two transactions.
+// writeBackup writes the backup after previous. Its log has two transactions, which set the counter
+// of the root to their zxids. Its snapshot cannot be decoded.
 func writeBackup(t *testing.T, dir string, previous *backup.Backup, continues bool) *backup.Backup {
 	b := new(backup.Backup)
 	b.Series, b.Number, b.Continues = strings.Repeat("A", 26), previous.Number+1, continues
@@ -65,7 +65,8 @@ func writeBackup(t *testing.T, dir string, previous *backup.Backup, continues bo
 	var log []byte
 	for range 2 {
 		b.Txns, b.Last.Zxid, b.Last.Time = b.Txns+1, b.Last.Zxid+1, b.Last.Time.Add(time.Second)
-		txn := (&proto.TxnHeader{Zxid: b.Last.Zxid}).Append(nil)
+		txn := (&proto.TxnHeader{Zxid: b.Last.Zxid, Type: proto.OpCreate}).Append(nil)
+		txn = (&proto.CreateTxn{Path: "/a", ParentCVersion: int32(b.Last.Zxid)}).Append(txn)
 		frame := proto.AppendBuf([]byte{'t'}, txn)
 		_, _ = b.Log.Write(frame)
 		log = binary.BigEndian.AppendUint32(append(log, frame...), b.Log.CRC)
@@ -90,12 +91,13 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 	defer server.Close()
 	store := must.Get(s3.Open("s3://bucket/p", s3.Options{Endpoint: server.URL}))(t)
 	all := []*backup.Backup{{}}
-	for i, continues := range []bool{false, true, true, false, true} {
-		all = append(all, writeBackup(t, dir, all[i], continues))
-	}
 	uploader := &s3.Uploader{Store: store, Path: dir, Uploaded: func(*backup.Backup, string) {}}
-	require.NoError(t, uploader.Flush(t.Context()))
-
+	upload := func(continuing ...bool) {
+		for _, continues := range continuing {
+			all = append(all, writeBackup(t, dir, all[len(all)-1], continues))
+		}
+		require.NoError(t, uploader.Flush(t.Context()))
+	}
 	drop := func(part string) {
 		for key := range objects.Range {
 			if strings.Contains(key.(string), part) {
@@ -103,55 +105,40 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 			}
 		}
 	}
-	read := func() (string, error) {
+	read := func() (int32, error) {
 		source := &Source{Store: store, Through: new(proto.Zxid)}
 		defer source.Close()
 		target, out := &backup.Target{Time: &all[1].Last.Time}, NewOutput(ui.Results{}, io.Discard)
 		dir, later, err := source.Download(t.Context(), target, out)
 		require.NoError(t, err)
 		assert.Equal(t, all[1].Last.Zxid, must.Get(backup.Open(dir))(t).Backups[0].Last.Zxid)
-		var r transcript
-		err = later.Read(t.Context(), &r)
-		return r.String(), err
+		state := timetravel.State{Zxid: all[1].Last.Zxid, Tree: znode.New(znode.Options{})}
+		counters, err := state.LaterCounters(t.Context(), later)
+		return counters["/"], err
 	}
-	text, err := read()
-	require.NoError(t, err)
-	assert.Equal(t, "znodes 11 12 13 14 15 16 gap znodes 27 28 29 30 ", text)
-
-	drop(all[4].Name())
-	text, err = read()
-	require.NoError(t, err)
-	assert.Equal(t, "znodes 11 12 13 14 15 16 gap znodes 29 30 ", text)
-
-	for _, c := range [][2]string{
-		{all[2].Name() + "/log", "znodes 11 12 gap znodes 15 16 gap znodes 29 30 "},
-		{all[5].Name() + "/znodes", "znodes 11 12 gap znodes 15 16 gap znodes 29 30 "},
-		{all[5].Name() + "/log", "znodes 11 12 gap znodes 15 16 gap znodes "},
-	} {
+	corrupt := func(part string) {
 		for key := range objects.Range {
-			if strings.Contains(key.(string), c[0]) {
+			if strings.Contains(key.(string), part) {
 				objects.Store(key, []byte("corrupt"))
 			}
 		}
-		text, err = read()
-		require.ErrorContains(t, err, "corrupt")
-		assert.Equal(t, c[1], text, c[0])
 	}
-}
-
-// transcript is a [timetravel.Reader] that lists what it gets.
-type transcript struct{ strings.Builder }
-
-func (r *transcript) Gap(timetravel.Gap) error { r.WriteString("gap "); return nil }
-
-func (r *transcript) Begin(run *timetravel.Run) error {
-	if !errors.Is(run.Znodes(storage.NopBuilder{}), os.ErrNotExist) { // the tree is made up
-		r.WriteString("znodes ")
+	expect := func(counter int32) {
+		t.Helper()
+		got, err := read()
+		assert.ErrorContains(t, err, timetravel.MayReuseNumbers)
+		assert.Equal(t, counter, got)
 	}
-	return nil
-}
-
-func (r *transcript) Txn(rec *storage.Record) error {
-	fmt.Fprintf(r, "%d ", int64(rec.Header.Zxid))
-	return nil
+	upload(false, true, true)
+	assert.EqualValues(t, 16, must.Get(read())(t))
+	upload(false, true)
+	expect(30)
+	drop(all[4].Name())
+	expect(30)
+	corrupt(all[2].Name() + "/log")
+	expect(30)
+	corrupt(all[5].Name() + "/znodes")
+	expect(30)
+	corrupt(all[5].Name() + "/log")
+	expect(16)
 }
