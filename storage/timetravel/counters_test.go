@@ -1,6 +1,7 @@
 package timetravel_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -92,4 +93,25 @@ func TestLaterCountersOfDivergedBackups(t *testing.T) {
 	require.NoError(t, rolledBack.SaveManifest())
 	assert.Regexp(t, `^map\[/:4\] ?sequence .* two histories.* 000002-.* 000003-`,
 		laterCounters(t, all.open(t, "0-3 3-6 4-5"), 3))
+}
+
+
+func TestLaterCountersFetchOnlyTheNeededSnapshots(t *testing.T) {
+	names := []string{"0-2", "2-3", "3-6", "4-5", "6-7", "5-6"}
+	all, d := newSeries(t, names...), new(backup.Dir)
+	all["5-6"].First.Time = all["5-6"].First.Time.Add(time.Hour) // after a rollback
+	for _, name := range names {
+		d.Backups = append(d.Backups, all[name])
+	}
+	needsZnodes := map[string]bool{}
+	fetch := func(_ context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error) {
+		needsZnodes[names[b.Number-1]] = znodes
+		return b, nil
+	}
+	s := must.Get(all.open(t, "2-3").State(t.Context(), backup.Target{}, false, noProgress))(t)
+	defer s.Close()
+	_, err := s.LaterCounters(t.Context(), timetravel.Remote(d, fetch))
+	assert.ErrorIs(t, err, backup.ErrTwoHistories)
+	want := map[string]bool{"2-3": false, "3-6": false, "4-5": false, "6-7": false, "5-6": true}
+	assert.Equal(t, want, needsZnodes)
 }
