@@ -13,8 +13,9 @@ import (
 
 // backups is a directory of backups. Their logs can overlap.
 type backups struct {
-	dir   *backup.Dir
-	fetch Fetch // nil if the files are local
+	dir    *backup.Dir
+	fetch  Fetch // nil if the files are local
+	unread error // says why dir lacks the newest backups, or is nil
 }
 
 // Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot.
@@ -22,7 +23,7 @@ type backups struct {
 type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error)
 
 // Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
-func Remote(d *backup.Dir, fetch Fetch) Source { return backups{d, fetch} }
+func Remote(d *backup.Dir, fetch Fetch, unread error) Source { return backups{d, fetch, unread} }
 
 func (s backups) Read(ctx context.Context, r Reader) error {
 	var damage error

@@ -21,9 +21,10 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 		return nil, nil
 	}
 	r := counterReader{counters: counters{state: s, highest: map[string]int32{}}, stopped: ctx.Err}
+	r.after = s.Zxid
 	var err error
 	if b, ok := source.(backups); ok {
-		err = r.readBackups(ctx, b)
+		err = cmp.Or(r.readBackups(ctx, b), b.unread)
 	} else {
 		err = source.Read(ctx, &r)
 	}
@@ -60,7 +61,8 @@ func (c *counters) AddNode(name string, _ []byte, _ int64, st *proto.StatPersist
 type counterReader struct {
 	counters
 	stopped func() error
-	gap     error // the last one after the state
+	after   proto.Zxid // transactions up to this one are part of the state
+	gap     error      // the last one after the state
 }
 
 func (r *counterReader) Gap(g Gap) error {
@@ -96,12 +98,12 @@ func (r *counterReader) readBackups(ctx context.Context, s backups) (warning err
 	var previous *backup.Backup
 	known := r.state.Zxid // the counters at this zxid have been read
 	for _, b := range s.dir.Backups {
-		if b.Last.Zxid < r.state.Zxid {
+		if previous == nil && b.Last.Zxid < r.state.Zxid {
 			continue
 		}
 		if previous != nil && backup.Diverged(previous, b) {
-			known, warning = r.state.Zxid, fmt.Errorf("%w: %s and %s",
-				backup.ErrTwoHistories, previous.Name(), b.Name())
+			known, r.after = -1, -1 // the zxids of another history say nothing about the state
+			warning = fmt.Errorf("%w: %s and %s", backup.ErrTwoHistories, previous.Name(), b.Name())
 		}
 		previous = b
 		var err error
@@ -130,7 +132,7 @@ func (r *counterReader) readBackups(ctx context.Context, s backups) (warning err
 }
 
 func (r *counterReader) Txn(rec *storage.Record) error {
-	if rec.Header.Zxid <= r.state.Zxid {
+	if rec.Header.Zxid <= r.after {
 		return nil
 	}
 	for _, op := range operations(rec) {

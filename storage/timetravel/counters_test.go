@@ -95,7 +95,6 @@ func TestLaterCountersOfDivergedBackups(t *testing.T) {
 		laterCounters(t, all.open(t, "0-3 3-6 4-5"), 3))
 }
 
-
 func TestLaterCountersFetchOnlyTheNeededSnapshots(t *testing.T) {
 	names := []string{"0-2", "2-3", "3-6", "4-5", "6-7", "5-6"}
 	all, d := newSeries(t, names...), new(backup.Dir)
@@ -110,8 +109,19 @@ func TestLaterCountersFetchOnlyTheNeededSnapshots(t *testing.T) {
 	}
 	s := must.Get(all.open(t, "2-3").State(t.Context(), backup.Target{}, false, noProgress))(t)
 	defer s.Close()
-	_, err := s.LaterCounters(t.Context(), timetravel.Remote(d, fetch))
+	_, err := s.LaterCounters(t.Context(), timetravel.Remote(d, fetch, nil))
 	assert.ErrorIs(t, err, backup.ErrTwoHistories)
 	want := map[string]bool{"2-3": false, "3-6": false, "4-5": false, "6-7": false, "5-6": true}
 	assert.Equal(t, want, needsZnodes)
+}
+
+func TestLaterCountersAfterARollbackToBeforeTheState(t *testing.T) {
+	all := newSeries(t, "0-6", "2-5")
+	all["2-5"].First.Time = all["2-5"].First.Time.Add(time.Hour)
+	s := must.Get(all.open(t, "0-6").State(t.Context(), backup.Target{}, false, noProgress))(t)
+	defer s.Close()
+	d := &backup.Dir{Backups: []*backup.Backup{all["0-6"], all["2-5"]}}
+	counters, err := s.LaterCounters(t.Context(), timetravel.Remote(d, nil, nil))
+	assert.ErrorIs(t, err, backup.ErrTwoHistories)
+	assert.EqualValues(t, 3, counters["/"])
 }

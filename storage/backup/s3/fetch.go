@@ -58,7 +58,7 @@ func (s *Series) Fetch(
 
 // FetchLog downloads the log of a backup into the empty directory dir, and with znodes also that
 // part of its snapshot. If an object is unreadable, it returns the intact part with the error. If
-// the store is unavailable, it returns only the error.
+// the store was unavailable for this backup and the one before, it returns only the error.
 func (s *Series) FetchLog(
 	ctx context.Context, from *backup.Backup, znodes bool, dir string,
 ) (b *backup.Backup, err error) {
@@ -67,12 +67,13 @@ func (s *Series) FetchLog(
 	if znodes {
 		err = d.file(ctx, chain[0], b, backup.ZnodesFile, b.Znodes.Size)
 	}
-	goesOn := func() bool { return err == nil || (isUnreadable(err) && d.failures.Load() == 0) }
-	if goesOn() {
+	if err == nil || isUnreadable(err) {
 		err = cmp.Or(d.logs(ctx, chain, b), err)
 	}
-	if !goesOn() {
-		return nil, err
+	wasDown := s.isDown
+	s.isDown = err != nil && d.failures.Load() > 0
+	if (err != nil && !isUnreadable(err)) || (wasDown && s.isDown) {
+		return nil, fmt.Errorf("stopped reading later backups: %w", err)
 	}
 	return b, err
 }

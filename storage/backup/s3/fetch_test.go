@@ -336,22 +336,20 @@ func TestOnlyTheRightObjectIsDecoded(t *testing.T) {
 	}
 }
 
-
 // Each further download would wait for the store again.
-func TestFetchLogGoesOnAfterDamageButNotAfterAnOutage(t *testing.T) {
+func TestFetchLogGivesUpOnlyIfTheStoreStaysUnavailable(t *testing.T) {
 	s := newSite(t)
 	s.play("a.b.")
 	series := must.Get(s.store.Series(t.Context(), backup.Target{}, func(error) {}))(t)
-	fetch := func() *backup.Backup {
+	fetch := func(failing string) *backup.Backup {
+		s.refuse(failing)
 		b, err := series.FetchLog(t.Context(), series.Dir.Backups[0], true, t.TempDir())
 		assert.Error(t, err)
 		return b
 	}
-	for _, file := range []string{"/log", "/znodes"} {
-		s.refuse(file)
-		assert.Nil(t, fetch(), file)
-	}
-	clear(s.refused)
+	assert.EqualValues(t, 2, fetch("/znodes").Last.Zxid)
+	assert.Nil(t, fetch("/log"))
 	s.lose("/znodes")
-	assert.EqualValues(t, 2, fetch().Last.Zxid)
+	assert.EqualValues(t, 2, fetch("nothing").Last.Zxid)
+	assert.NotNil(t, fetch("/log"))
 }

@@ -26,9 +26,12 @@ type Series struct {
 	Strict bool
 	// Through, if set, makes Fetch append the logs of later backups until it has this zxid.
 	Through *proto.Zxid
+	// Unread names a backup after the last one of Dir whose manifest is unreadable, or is nil.
+	Unread error
 
-	store *Store
-	warn  func(error)
+	store  *Store
+	warn   func(error)
+	isDown bool // the store was unavailable in the last call of FetchLog
 	// chains has the objects of each backup, and then those of incomplete ones that continue it.
 	chains map[*backup.Backup][]*listing
 	// partial has the backups whose last manifest cannot be read.
@@ -60,9 +63,10 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 	for _, l := range listings {
 		switch b, isReadable := described[l]; {
 		case !isReadable:
+			series.Unread = fmt.Errorf("%s is unreadable", s.url(l.dir))
 		case b != nil && l.isComplete():
 			series.Dir.Backups = append(series.Dir.Backups, b)
-			series.chains[b], previous = []*listing{l}, b
+			series.chains[b], series.Unread, previous = []*listing{l}, nil, b
 		case b != nil && previous != nil && series.mayContinue(previous, l, b):
 			warn(fmt.Errorf("the snapshot of %s is incomplete: using only its log", b.Path))
 			series.chains[previous] = append(series.chains[previous], l)

@@ -71,7 +71,7 @@ func (s *Source) Download(
 	}
 	chosen := slices.IndexFunc(all.Backups, func(b *backup.Backup) bool { return b.Path == url })
 	d.Backups = append(d.Backups, all.Backups[chosen+1:]...)
-	return s.tmp, timetravel.Remote(d, s.fetchLater), nil
+	return s.tmp, timetravel.Remote(d, s.fetchLater, s.series.Unread), nil
 }
 
 // fetchLater is the [timetravel.Fetch] of Download. Each copy replaces the previous one.

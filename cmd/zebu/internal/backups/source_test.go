@@ -131,6 +131,15 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 	}
 	upload(false, true, true)
 	assert.EqualValues(t, 16, must.Get(read())(t))
+	good := map[any]any{}
+	for key, data := range objects.Range {
+		good[key] = data
+	}
+	corrupt(all[3].Name())
+	expect(14)
+	for key, data := range good {
+		objects.Store(key, data)
+	}
 	upload(false, true)
 	expect(30)
 	drop(all[4].Name())
