@@ -57,6 +57,8 @@ public class Driver extends Application {
         var builder = new SolrZkClient.Builder().withUrl(ensemble);
         try (SolrZkClient zk = builder.withTimeout(30, TimeUnit.SECONDS).build()) {
             ZkMaintenanceUtils.uploadToZK(zk, Path.of("conf"), "/solr/configs/conf", null);
+            // A client that connects before this znode exists never sees a collection.
+            zk.makePath("/solr/collections", true);
         }
         client = new CloudHttp2SolrClient.Builder(List.of(ensemble.split(",")),
                 Optional.of("/solr")).build();
