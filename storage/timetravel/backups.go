@@ -15,7 +15,7 @@ import (
 type backups struct {
 	dir    *backup.Dir
 	fetch  Fetch // nil if the files are local
-	unread error // says why dir lacks the newest backups, or is nil
+	unread error // says why dir may lack transactions, or is nil
 }
 
 // Fetch returns a local copy of the log of b, and with znodes also of that part of its snapshot.

@@ -47,7 +47,7 @@ func (s *Series) Fetch(
 		(t.Time != nil && t.Time.Before(b.Last.Time))
 	switch {
 	case isUnreadable(err) && reached:
-		s.warn(err)
+		s.omit(err)
 	case isUnreadable(err):
 		return "", fmt.Errorf("%w; it can be restored up to zxid %v", err, b.Last.Zxid)
 	case err != nil:

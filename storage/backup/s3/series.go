@@ -26,7 +26,7 @@ type Series struct {
 	Strict bool
 	// Through, if set, makes Fetch append the logs of later backups until it has this zxid.
 	Through *proto.Zxid
-	// Unread names a backup after the last one of Dir whose manifest is unreadable, or is nil.
+	// Unread says why the newest transactions, or those of another history, may be omitted.
 	Unread error
 
 	store  *Store
@@ -74,7 +74,7 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 				previous.Last = b.Last
 			}
 		default:
-			warn(fmt.Errorf("ignoring %s: it is incomplete", s.url(l.dir)))
+			series.omit(fmt.Errorf("ignoring %s: it is incomplete", s.url(l.dir)))
 		}
 	}
 	if previous == nil {
@@ -82,6 +82,12 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 	}
 	series.warnOfBreaks()
 	return series, nil
+}
+
+// omit warns of transactions that a restore may not read.
+func (s *Series) omit(why error) {
+	s.Unread = why
+	s.warn(why)
 }
 
 // warnOfBreaks reports where an empty ensemble may have taken the place of the old one. A job
@@ -93,7 +99,7 @@ func (s *Series) warnOfBreaks() {
 		shrunk := hasShrunk(before.WithoutLog().Size(), b.WithoutLog().Size())
 		wentBack := b.First.Revision < before.Last.Revision
 		if backup.Diverged(before, b) {
-			s.warn(fmt.Errorf("%s and %s may have different histories", before.Name(), b.Name()))
+			s.omit(fmt.Errorf("%s and %s may have different histories", before.Name(), b.Name()))
 		} else if !b.Continues && (logBreaksOff || shrunk || wentBack) {
 			s.warn(fmt.Errorf("%s does not continue the previous backup: if the ensemble had "+
 				"lost its data, use --time %s", b.Name(), backup.FormatTime(before.Last.Time)))
