@@ -67,7 +67,13 @@ func run(o options) error {
 		return nil
 	}
 	t := newTrial(mutations, open, os.Stdout)
-	if err := t.runPackages(o.tests, o.jobs); err != nil {
+	err = t.runPackages(o.tests, o.jobs)
+	if err == nil && o.check && len(t.open(open)) > 0 {
+		fmt.Println("Trying the survivors again, because other mutations may have cancelled them.")
+		t.survived, t.leftOut = map[int]int{}, nil
+		err = t.runPackages(o.tests, o.jobs)
+	}
+	if err != nil {
 		return err
 	}
 	if survivors := t.report(); survivors > 0 && o.check {
