@@ -165,7 +165,7 @@ func lateReader(s *Script) {
 // small are the searches of all levels. lab/sim/README.md has their numbers of states.
 var small = []named{
 	search("first-epoch", AnyLeader, nil, Bounds{Leaders: 1, Followers: 2},
-		"PromisesNeedNoQuorum", "LeaderEpochNotStored"),
+		"LeaderEpochNotStored"),
 	twoZxids(search("writes", AnyLeader, serving, Bounds{Writes: 1, Forwarded: 1},
 		"AckBeforeSync", "CommitWithMinority", "CommitBeforeLog", "ZxidOverflowIgnored",
 		"VoteWithoutLogTail", "RoleEndsBeforeWrites")),
@@ -184,7 +184,8 @@ var small = []named{
 	search("truncate", AnyLeader, forked, Bounds{Leaders: 1, Followers: 2, Breaks: 1},
 		"LeaderEpochReused", "OldEpochAccepted"),
 	search("overtaken", AnyLeader, overtaken, Bounds{Leaders: 1, Followers: 1}),
-	search("restart", AnyLeader, serving, Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1}),
+	search("restart", AnyLeader, serving, Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1},
+		"PromisesNeedNoQuorum"),
 	search("half-begun", AnyLeader, halfBegun, Bounds{Leaders: 1, Followers: 2},
 		"ServesDuringRecovery"),
 	search("elect", VotesOnly, leaderDown, Bounds{Leaders: 1, Followers: 1},
