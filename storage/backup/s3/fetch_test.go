@@ -355,21 +355,26 @@ func TestFetchLogGivesUpOnlyIfTheStoreStaysUnavailable(t *testing.T) {
 }
 
 func TestOmittedTransactionsAreReported(t *testing.T) {
+	addIncomplete := func(s *site) {
+		s.play("|c.")
+		s.lose(s.newest().Name() + "/complete")
+	}
+	later := time.Now().Add(time.Hour)
 	for want, harm := range map[string]func(*site){
-		"^<nil>$":    func(s *site) { s.play("|c."); s.lose(s.newest().Name() + "/complete"); s.play("|d.") },
+		"^<nil>$":    func(s *site) { addIncomplete(s); s.play("|d.") },
 		"injected":   func(s *site) { s.refuse("42-") },
-		"incomplete": func(s *site) { s.play("|c."); s.lose(s.newest().Name() + "/complete") },
+		"incomplete": addIncomplete,
 		"different histories": func(s *site) {
 			s.play("+")
-			s.edit(func(b *backup.Backup) { b.First.Zxid, b.First.Time = 1, time.Now().Add(time.Hour) })
+			s.edit(func(b *backup.Backup) { b.First.Zxid, b.First.Time = 1, later })
 			s.play(".")
 		},
 	} {
 		s := newSite(t)
 		s.play("a.b.")
-		var series *Series
 		harm(s)
-		_, err := s.restore(backup.Target{Zxid: new(proto.Zxid(0))}, func(s *Series) { series = s })
+		var series *Series
+		_, err := s.restore(backup.Target{Zxid: new(proto.Zxid)}, func(s *Series) { series = s })
 		require.NoError(t, err, want)
 		assert.Regexp(t, want, fmt.Sprint(series.Unread))
 	}
