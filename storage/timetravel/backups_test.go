@@ -109,6 +109,11 @@ func noProgress(string, int64, int64) {}
 
 // open opens a directory with some of the backups. "2-6:node-4" has a log that is corrupt there.
 func (s series) open(t *testing.T, names string) timetravel.Source {
+	return open(t, s.copy(t, names), "")
+}
+
+// copy returns the directory of open.
+func (s series) copy(t *testing.T, names string) string {
 	dir := t.TempDir()
 	for name := range strings.FieldsSeq(names) {
 		name, text, isCorrupt := strings.Cut(name, ":")
@@ -118,7 +123,7 @@ func (s series) open(t *testing.T, names string) timetravel.Source {
 			corrupt(t, filepath.Join(to, backup.LogFile), text)
 		}
 	}
-	return open(t, dir, "")
+	return dir
 }
 
 func TestEveryGapInBackupsIsReported(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 )
 
 // LaterCounters returns the highest sequence counter that each znode of s has after that state, by
-// path. If a part of the source is missing or unreadable, it returns the counters of the other
-// parts, and an error for a warning.
+// path. If the source is one backup, it also reads those beside it. If a part is missing or
+// unreadable, it returns the counters of the other parts, and an error for a warning.
 func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]int32, error) {
 	if s.Tree == nil {
 		return nil, nil
@@ -24,6 +24,7 @@ func (s *State) LaterCounters(ctx context.Context, source Source) (map[string]in
 	r.after = s.Zxid
 	var err error
 	if b, ok := source.(backups); ok {
+		b = b.withSiblings()
 		err = cmp.Or(r.readBackups(ctx, b), b.unread)
 	} else {
 		err = source.Read(ctx, &r)
@@ -123,7 +124,7 @@ func (r *counterReader) readBackups(ctx context.Context, s backups) (warning err
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err == nil {
+		if err == nil && known >= 0 { // after a fork, a backup can belong to either history
 			known = max(known, b.Last.Zxid)
 		}
 		warning = cmp.Or(warning, err)

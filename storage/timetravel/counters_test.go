@@ -125,3 +125,60 @@ func TestLaterCountersAfterARollbackToBeforeTheState(t *testing.T) {
 	assert.ErrorIs(t, err, backup.ErrTwoHistories)
 	assert.EqualValues(t, 3, counters["/"])
 }
+
+func TestLaterCountersBesideTheNamedBackup(t *testing.T) {
+	all := newSeries(t, "0-2", "2-3", "3-5", "5-6", "6-7")
+	all["6-7"].Series = "other"
+	require.NoError(t, all["6-7"].SaveManifest())
+	dir := all.copy(t, "0-2 2-3 3-5 5-6 6-7")
+	path := func(name string) string { return filepath.Join(dir, all[name].Name()) }
+	after := func(path string) string { return laterCounters(t, open(t, path, ""), 3) }
+
+	copied, link := filepath.Join(dir, "copy"), filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.CopyFS(copied, os.DirFS(path("2-3"))))
+	require.NoError(t, os.Symlink(path("2-3"), link))
+	t.Chdir(path("2-3"))
+	for _, name := range []string{path("2-3"), path("2-3") + "/", ".", copied, link} {
+		assert.Equal(t, "map[/:4] <nil>", after(name), name)
+	}
+	t.Chdir(dir)
+	archived := filepath.Join(t.TempDir(), all["2-3"].Name())
+	require.NoError(t, os.Rename(path("2-3"), archived))
+	require.NoError(t, os.Symlink(archived, path("2-3")))
+	assert.Equal(t, "map[] <nil>", after(archived))
+	assert.Equal(t, "map[/:4] <nil>", after(path("2-3")+"/"))
+
+	corrupt(t, filepath.Join(path("0-2"), "backup.json"), "test")
+	assert.Equal(t, "map[/:4] <nil>", after(path("2-3")))
+	corrupt(t, filepath.Join(path("5-6"), "backup.json"), "test")
+	assert.Regexp(t, `^map\[/:3\] ?sequence .*000004-.* corrupt`, after(path("2-3")))
+}
+
+func TestLaterCountersInAnEarlierBackup(t *testing.T) {
+	all := newSeries(t, "0-5", "2-3")
+	named := filepath.Join(all.copy(t, "0-5 2-3"), all["2-3"].Name())
+	assert.Equal(t, "map[/:3] <nil>", laterCounters(t, open(t, named, ""), 3))
+}
+
+func TestLaterCountersAfterAFork(t *testing.T) {
+	all := newSeries(t, "0-5", "3-6", "4-4")
+	all["3-6"].Number = 1
+	require.NoError(t, all["3-6"].SaveManifest())
+	named := filepath.Join(all.copy(t, "0-5 3-6"), all["3-6"].Name())
+	got := laterCounters(t, open(t, named, ""), 6)
+	assert.Regexp(t, `^map\[/:3\] ?sequence .* two histories`, got, "the counter of the other side")
+
+	var snapshots []*backup.Backup
+	fetch := func(_ context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error) {
+		if znodes {
+			snapshots = append(snapshots, b)
+		}
+		return b, nil
+	}
+	list := []*backup.Backup{all["0-5"], all["3-6"], all["4-4"]}
+	s := must.Get(all.open(t, "0-5").State(t.Context(), backup.Target{}, false, noProgress))(t)
+	defer s.Close()
+	_, err := s.LaterCounters(t.Context(), timetravel.Remote(&backup.Dir{Backups: list}, fetch, nil))
+	assert.ErrorIs(t, err, backup.ErrTwoHistories)
+	assert.Equal(t, list[1:], snapshots, "the last backup may belong to either history")
+}

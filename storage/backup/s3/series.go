@@ -84,6 +84,23 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 	return series, nil
 }
 
+// Whole returns s, or if its URL names one backup, the series of that. A series that it reads
+// prints no warnings. If it cannot be read, Whole returns s with the error as Unread.
+func (s *Series) Whole(ctx context.Context) *Series {
+	if !s.Dir.IsOneBackup() {
+		return s
+	}
+	parent, t := *s.store, backup.Target{Time: &s.Dir.Backups[0].First.Time}
+	parent.prefix = path.Dir(parent.prefix)
+	whole, err := parent.Series(ctx, t, func(error) {})
+	if err != nil {
+		s.Unread = err
+		return s
+	}
+	whole.Unread = cmp.Or(s.Unread, whole.Unread)
+	return whole
+}
+
 // omit warns of transactions that a restore may not read.
 func (s *Series) omit(why error) {
 	s.Unread = why

@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"zebu/internal/sys/vfs"
@@ -52,26 +51,26 @@ func UseTimeOfBackup(t *backup.Target, d *backup.Dir, name string) {
 	}
 }
 
-// Download fetches the backup for a target from the store. It returns a temporary directory, and
-// the source of [timetravel.State.LaterCounters].
+// Download fetches the backup for a target from the store. It returns a temporary directory, and a
+// function that opens the source of [timetravel.State.LaterCounters].
 func (s *Source) Download(
 	ctx context.Context, t *backup.Target, out *Output,
-) (dir string, later timetravel.Source, err error) {
-	all, err := s.open(ctx, t, out)
-	if err != nil {
+) (dir string, later func(context.Context) timetravel.Source, err error) {
+	if _, err := s.open(ctx, t, out); err != nil {
 		return "", nil, err
 	}
-	url, err := s.fetch(ctx, *t, out)
-	if err != nil {
+	if _, err := s.fetch(ctx, *t, out); err != nil {
 		return "", nil, err
 	}
 	d, err := backup.Open(s.tmp)
 	if err != nil {
 		return "", nil, err
 	}
-	chosen := slices.IndexFunc(all.Backups, func(b *backup.Backup) bool { return b.Path == url })
-	d.Backups = append(d.Backups, all.Backups[chosen+1:]...)
-	return s.tmp, timetravel.Remote(d, s.fetchLater, s.series.Unread), nil
+	return s.tmp, func(ctx context.Context) timetravel.Source {
+		s.series = s.series.Whole(ctx)
+		list := d.Backups[0].AndLater(s.series.Dir.Backups)
+		return timetravel.Remote(list, s.fetchLater, s.series.Unread)
+	}, nil
 }
 
 // fetchLater is the [timetravel.Fetch] of Download. Each copy replaces the previous one.

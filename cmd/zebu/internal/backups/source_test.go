@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,7 +28,10 @@ import (
 )
 
 // bucket is an S3 server that has the objects by key.
-type bucket struct{ sync.Map }
+type bucket struct {
+	sync.Map
+	unlisted atomic.Value // a prefix whose listing is forbidden
+}
 
 func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key, query := strings.TrimPrefix(r.URL.Path, "/bucket/"), r.URL.Query()
@@ -35,6 +39,8 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPut:
 		body, _ := io.ReadAll(r.Body)
 		b.Store(key, body)
+	case query.Has("list-type") && query.Get("prefix") == b.unlisted.Load():
+		w.WriteHeader(http.StatusForbidden)
 	case query.Has("list-type"):
 		fmt.Fprint(w, "<ListBucketResult>")
 		for key, data := range b.Range {
@@ -81,6 +87,11 @@ func writeBackup(t *testing.T, dir string, previous *backup.Backup, continues bo
 }
 
 func TestDownloadReadsLaterBackups(t *testing.T) {
+	t.Run("series", func(t *testing.T) { testDownload(t, false) })
+	t.Run("one backup", func(t *testing.T) { testDownload(t, true) })
+}
+
+func testDownload(t *testing.T, namesOne bool) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"} {
 		t.Setenv(name, "made-up")
 	}
@@ -113,7 +124,7 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, all[1].Last.Zxid, must.Get(backup.Open(dir))(t).Backups[0].Last.Zxid)
 		state := timetravel.State{Zxid: all[1].Last.Zxid, Tree: znode.New(znode.Options{})}
-		counters, err := state.LaterCounters(t.Context(), later)
+		counters, err := state.LaterCounters(t.Context(), later(t.Context()))
 		return counters["/"], err
 	}
 	corrupt := func(part string) {
@@ -130,6 +141,16 @@ func TestDownloadReadsLaterBackups(t *testing.T) {
 		assert.Equal(t, counter, got)
 	}
 	upload(false, true, true)
+	for key := range objects.Range {
+		if series, _, found := strings.Cut(key.(string), all[1].Name()); found && namesOne {
+			url := "s3://bucket/" + series + all[1].Name()
+			store = must.Get(s3.Open(url, s3.Options{Endpoint: server.URL}))(t)
+			objects.unlisted.Store(series)
+			expect(0)
+			objects.unlisted.Store("")
+			break
+		}
+	}
 	assert.EqualValues(t, 16, must.Get(read())(t))
 	good := map[any]any{}
 	for key, data := range objects.Range {
