@@ -11,6 +11,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -128,10 +129,18 @@ func TestRestoreReadsLaterUploadsForCounters(t *testing.T) {
 	n.create("/q/item")
 	awaitUploaded(n, metrics)
 	p.stop()
+	d, err := backup.Open(dir)
+	require.NoError(t, err)
+	b, err := d.Find(backup.Target{Zxid: &z})
+	require.NoError(t, err)
+	url := "s3://" + bucket + "/" + path.Dir(s.keys(b.Name())[0])
 	restore := func(pattern, next string) {
-		to := startNode(t)
-		s.restore(0, pattern, "--zxid="+z.String(), "--path=/q", "--to", to.client)
-		assert.Equal(t, next, to.connect().MustCreate("/q/", "", zk.FlagSequence))
+		for _, source := range [][]string{{s.url, s.flag}, {url, s.flag}, {b.Path}} {
+			to := startNode(t)
+			args := []string{"restore", "--zxid=" + z.String(), "--path=/q", "--to", to.client}
+			zebu(t, 0, pattern, append(args, source...)...)
+			assert.Equal(t, next, to.connect().MustCreate("/q/", "", zk.FlagSequence), source)
+		}
 	}
 	restore("1 sequence counter advanced", "/q/0000000001")
 	n.create("/q/in-a-gap")
