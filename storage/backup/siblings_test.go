@@ -1,0 +1,44 @@
+package backup
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
+)
+
+// numbered returns a backup without files. second is the time in its name.
+func numbered(number int, second int64, last proto.Zxid) *Backup {
+	b := new(Backup)
+	b.Number, b.First.Time, b.Last.Zxid = number, time.Unix(second, 0), last
+	return b
+}
+
+func TestAndLater(t *testing.T) {
+	named, grown, shorter := numbered(3, 31, 30), numbered(3, 31, 35), numbered(3, 31, 29)
+	ended, overlapping := numbered(1, 10, 30), numbered(2, 20, 31)
+	fork, later := numbered(3, 30, 25), numbered(4, 40, 20)
+	series := []*Backup{ended, overlapping, fork, shorter, later, later}
+	assert.Equal(t, []*Backup{overlapping, named, fork, later}, named.AndLater(series).Backups)
+	assert.Equal(t, []*Backup{grown}, named.AndLater([]*Backup{grown}).Backups)
+}
+
+func TestSiblingsReportOnlyUnreadableBackups(t *testing.T) {
+	dir, b := t.TempDir(), numbered(3, 31, 30)
+	b.Path = filepath.Join(dir, b.Name())
+	require.NoError(t, os.Mkdir(b.Path, dirMode))
+	require.NoError(t, b.SaveManifest())
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "2026-notes"), dirMode))
+	siblings, unread := b.Siblings()
+	assert.Len(t, siblings, 1)
+	require.NoError(t, unread)
+
+	require.NoError(t, os.Mkdir(filepath.Join(dir, numbered(3, 30, 0).Name()), dirMode))
+	_, unread = b.Siblings()
+	assert.ErrorIs(t, unread, ErrCorrupt)
+}
