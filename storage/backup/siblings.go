@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,20 +40,16 @@ func (b *Backup) Siblings() (siblings []*Backup, unread error) {
 	return siblings, unread
 }
 
-// AndLater returns b, and those backups of its series that can have transactions after it. They are
-// in the order of their numbers, and b precedes any other history with its number. Of several
-// copies of one backup, it returns the longest.
-func (b *Backup) AndLater(series []*Backup) *Dir {
-	list, index := []*Backup{b}, map[string]int{b.Name(): 0}
+// Among returns b and the other backups of its series, the oldest first. Of several copies of one
+// backup, it returns the longest.
+func (b *Backup) Among(series []*Backup) *Dir {
+	byName := map[string]*Backup{b.Name(): b}
 	for _, other := range series {
-		i, isCopy := index[other.Name()]
-		if isCopy && other.Last.Zxid > list[i].Last.Zxid {
-			list[i] = other
-		} else if !isCopy && (other.Number >= b.Number || other.Last.Zxid > b.Last.Zxid) {
-			index[other.Name()] = len(list)
-			list = append(list, other)
+		if same := byName[other.Name()]; same == nil || other.Last.Zxid > same.Last.Zxid {
+			byName[other.Name()] = other
 		}
 	}
-	slices.SortStableFunc(list, func(a, b *Backup) int { return cmp.Compare(a.Number, b.Number) })
-	return &Dir{Backups: list}
+	return &Dir{Backups: slices.SortedFunc(maps.Values(byName), func(a, b *Backup) int {
+		return cmp.Or(cmp.Compare(a.Number, b.Number), a.First.Time.Compare(b.First.Time))
+	})}
 }

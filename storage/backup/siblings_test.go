@@ -19,13 +19,12 @@ func numbered(number int, second int64, last proto.Zxid) *Backup {
 	return b
 }
 
-func TestAndLater(t *testing.T) {
+func TestAmong(t *testing.T) {
 	named, grown, shorter := numbered(3, 31, 30), numbered(3, 31, 35), numbered(3, 31, 29)
-	ended, overlapping := numbered(1, 10, 30), numbered(2, 20, 31)
-	fork, later := numbered(3, 30, 25), numbered(4, 40, 20)
-	series := []*Backup{ended, overlapping, fork, shorter, later, later}
-	assert.Equal(t, []*Backup{overlapping, named, fork, later}, named.AndLater(series).Backups)
-	assert.Equal(t, []*Backup{grown}, named.AndLater([]*Backup{grown}).Backups)
+	earlier, fork, later := numbered(1, 10, 30), numbered(3, 30, 25), numbered(4, 40, 20)
+	series := []*Backup{earlier, fork, shorter, later, later}
+	assert.Equal(t, []*Backup{earlier, fork, named, later}, named.Among(series).Backups)
+	assert.Equal(t, []*Backup{grown}, named.Among([]*Backup{grown}).Backups)
 }
 
 func TestSiblingsReportOnlyUnreadableBackups(t *testing.T) {

@@ -25,14 +25,14 @@ type Fetch func(ctx context.Context, b *backup.Backup, znodes bool) (*backup.Bac
 // Remote returns backups that are downloaded one at a time. It is only for [State.LaterCounters].
 func Remote(d *backup.Dir, fetch Fetch, unread error) Source { return backups{d, fetch, unread} }
 
-// withSiblings adds the later backups beside a source that is one backup.
+// withSiblings adds the backups beside a source that is one backup.
 func (s backups) withSiblings() backups {
 	if !s.dir.IsOneBackup() {
 		return s
 	}
 	named := s.dir.Backups[0]
 	siblings, unread := named.Siblings()
-	return backups{dir: named.AndLater(siblings), unread: unread}
+	return backups{dir: named.Among(siblings), unread: unread}
 }
 
 func (s backups) Read(ctx context.Context, r Reader) error {

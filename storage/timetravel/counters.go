@@ -93,20 +93,19 @@ func (r *counterReader) readSnapshot(read func(storage.Builder) error) error {
 	return nil
 }
 
-// readBackups reads all later logs, and each snapshot that the logs before it do not reach.
-// Overlaps do not change a maximum, so it also reads both sides of a fork.
-func (r *counterReader) readBackups(ctx context.Context, s backups) (warning error) {
-	var previous *backup.Backup
+// readBackups reads all later logs, and each snapshot that the logs before it do not reach. From a
+// fork on, it reads everything, because zxids do not show to which history a backup belongs.
+// Overlaps do not change a maximum.
+func (r *counterReader) readBackups(ctx context.Context, s backups) error {
+	list := s.dir.Backups
+	fork, warning := firstFork(list)
 	known := r.state.Zxid // the counters at this zxid have been read
-	for _, b := range s.dir.Backups {
-		if previous == nil && b.Last.Zxid < r.state.Zxid {
+	for i, b := range list {
+		if i >= fork {
+			known, r.after = -1, -1
+		} else if i+1 < len(list) && max(b.Last.Zxid, list[i+1].First.Zxid) <= r.state.Zxid {
 			continue
 		}
-		if previous != nil && backup.Diverged(previous, b) {
-			known, r.after = -1, -1 // the zxids of another history say nothing about the state
-			warning = fmt.Errorf("%w: %s and %s", backup.ErrTwoHistories, previous.Name(), b.Name())
-		}
-		previous = b
 		var err error
 		isAfterGap := b.First.Zxid > known
 		if s.fetch != nil {
@@ -124,12 +123,23 @@ func (r *counterReader) readBackups(ctx context.Context, s backups) (warning err
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err == nil && known >= 0 { // after a fork, a backup can belong to either history
+		if err == nil {
 			known = max(known, b.Last.Zxid)
 		}
 		warning = cmp.Or(warning, err)
 	}
 	return warning
+}
+
+// firstFork returns the index of the first backup that the next one contradicts, and an error that
+// names both. If there is none, it returns the length of the list.
+func firstFork(list []*backup.Backup) (int, error) {
+	for i := range len(list) - 1 {
+		if a, b := list[i], list[i+1]; backup.Diverged(a, b) {
+			return i, fmt.Errorf("%w: %s and %s", backup.ErrTwoHistories, a.Name(), b.Name())
+		}
+	}
+	return len(list), nil
 }
 
 func (r *counterReader) Txn(rec *storage.Record) error {

@@ -111,7 +111,7 @@ func TestLaterCountersFetchOnlyTheNeededSnapshots(t *testing.T) {
 	defer s.Close()
 	_, err := s.LaterCounters(t.Context(), timetravel.Remote(d, fetch, nil))
 	assert.ErrorIs(t, err, backup.ErrTwoHistories)
-	want := map[string]bool{"2-3": false, "3-6": false, "4-5": false, "6-7": false, "5-6": true}
+	want := map[string]bool{"3-6": false, "4-5": false, "6-7": true, "5-6": true}
 	assert.Equal(t, want, needsZnodes)
 }
 
@@ -120,6 +120,7 @@ func TestLaterCountersAfterARollbackToBeforeTheState(t *testing.T) {
 	all["2-5"].First.Time = all["2-5"].First.Time.Add(time.Hour)
 	s := must.Get(all.open(t, "0-6").State(t.Context(), backup.Target{}, false, noProgress))(t)
 	defer s.Close()
+	corrupt(t, filepath.Join(all["0-6"].Path, backup.LogFile), "node-4") // it has a higher counter
 	d := &backup.Dir{Backups: []*backup.Backup{all["0-6"], all["2-5"]}}
 	counters, err := s.LaterCounters(t.Context(), timetravel.Remote(d, nil, nil))
 	assert.ErrorIs(t, err, backup.ErrTwoHistories)
@@ -166,7 +167,7 @@ func TestLaterCountersAfterAFork(t *testing.T) {
 	require.NoError(t, all["3-6"].SaveManifest())
 	named := filepath.Join(all.copy(t, "0-5 3-6"), all["3-6"].Name())
 	got := laterCounters(t, open(t, named, ""), 6)
-	assert.Regexp(t, `^map\[/:3\] ?sequence .* two histories`, got, "the counter of the other side")
+	assert.Regexp(t, `^map\[/:4\] ?sequence .* two histories`, got)
 
 	var snapshots []*backup.Backup
 	fetch := func(_ context.Context, b *backup.Backup, znodes bool) (*backup.Backup, error) {
@@ -180,5 +181,19 @@ func TestLaterCountersAfterAFork(t *testing.T) {
 	defer s.Close()
 	_, err := s.LaterCounters(t.Context(), timetravel.Remote(&backup.Dir{Backups: list}, fetch, nil))
 	assert.ErrorIs(t, err, backup.ErrTwoHistories)
-	assert.Equal(t, list[1:], snapshots, "the last backup may belong to either history")
+	assert.Equal(t, list, snapshots, "the last backup may belong to either history")
+}
+
+func TestLaterCountersOfTheSideBeforeAFork(t *testing.T) {
+	all := newSeries(t, "0-6", "3-7", "7-7")
+	all["3-7"].First.Time = all["3-7"].First.Time.Add(time.Hour)
+	require.NoError(t, all["3-7"].SaveManifest())
+	dir := all.copy(t, "0-6 3-7:node-4 7-7") // only the first log has the counter 4
+	named := filepath.Join(dir, all["7-7"].Name())
+	s := must.Get(open(t, named, "").State(t.Context(), backup.Target{}, false, noProgress))(t)
+	defer s.Close()
+	require.NoError(t, os.Remove(filepath.Join(named, backup.ZnodesFile)))
+	counters, err := s.LaterCounters(t.Context(), open(t, named, ""))
+	assert.ErrorIs(t, err, backup.ErrTwoHistories)
+	assert.EqualValues(t, 4, counters["/"])
 }

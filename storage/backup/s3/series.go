@@ -48,57 +48,52 @@ func (s *Store) Series(ctx context.Context, t backup.Target, warn func(error)) (
 	if err := s.checkOneSeries(ctx, listings); err != nil {
 		return nil, err
 	}
-	series := &Series{
+	series := s.newSeries(warn)
+	described, err := series.describeAll(ctx, listings, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := series.link(listings, described); err != nil {
+		return nil, err
+	}
+	return series, nil
+}
+
+func (s *Store) newSeries(warn func(error)) *Series {
+	return &Series{
 		Dir:     &backup.Dir{Path: s.String()},
 		store:   s,
 		warn:    warn,
 		chains:  map[*backup.Backup][]*listing{},
 		partial: map[*backup.Backup]bool{},
 	}
-	described, err := series.describeAll(ctx, listings, t)
-	if err != nil {
-		return nil, err
-	}
+}
+
+// link adds the complete backups, each with the incomplete ones that continue it.
+func (s *Series) link(listings []*listing, described map[*listing]*backup.Backup) error {
 	var previous *backup.Backup
 	for _, l := range listings {
 		switch b, isReadable := described[l]; {
 		case !isReadable:
-			series.Unread = fmt.Errorf("%s is unreadable", s.url(l.dir))
+			s.Unread = fmt.Errorf("%s is unreadable", s.store.url(l.dir))
 		case b != nil && l.isComplete():
-			series.Dir.Backups = append(series.Dir.Backups, b)
-			series.chains[b], series.Unread, previous = []*listing{l}, nil, b
-		case b != nil && previous != nil && series.mayContinue(previous, l, b):
-			warn(fmt.Errorf("the snapshot of %s is incomplete: using only its log", b.Path))
-			series.chains[previous] = append(series.chains[previous], l)
+			s.Dir.Backups = append(s.Dir.Backups, b)
+			s.chains[b], s.Unread, previous = []*listing{l}, nil, b
+		case b != nil && previous != nil && s.mayContinue(previous, l, b):
+			s.warn(fmt.Errorf("the snapshot of %s is incomplete: using only its log", b.Path))
+			s.chains[previous] = append(s.chains[previous], l)
 			if b.Last.Zxid >= previous.Last.Zxid {
 				previous.Last = b.Last
 			}
 		default:
-			series.omit(fmt.Errorf("ignoring %s: it is incomplete", s.url(l.dir)))
+			s.omit(fmt.Errorf("ignoring %s: it is incomplete", s.store.url(l.dir)))
 		}
 	}
 	if previous == nil {
-		return nil, fmt.Errorf("%v contains no complete backup", s)
+		return fmt.Errorf("%v contains no complete backup", s.store)
 	}
-	series.warnOfBreaks()
-	return series, nil
-}
-
-// Whole returns s, or if its URL names one backup, the series of that. A series that it reads
-// prints no warnings. If it cannot be read, Whole returns s with the error as Unread.
-func (s *Series) Whole(ctx context.Context) *Series {
-	if !s.Dir.IsOneBackup() {
-		return s
-	}
-	parent, t := *s.store, backup.Target{Time: &s.Dir.Backups[0].First.Time}
-	parent.prefix = path.Dir(parent.prefix)
-	whole, err := parent.Series(ctx, t, func(error) {})
-	if err != nil {
-		s.Unread = err
-		return s
-	}
-	whole.Unread = cmp.Or(s.Unread, whole.Unread)
-	return whole
+	s.warnOfBreaks()
+	return nil
 }
 
 // omit warns of transactions that a restore may not read.

@@ -67,8 +67,8 @@ func (s *Source) Download(
 		return "", nil, err
 	}
 	return s.tmp, func(ctx context.Context) timetravel.Source {
-		s.series = s.series.Whole(ctx)
-		list := d.Backups[0].AndLater(s.series.Dir.Backups)
+		s.series = s.series.WithSiblings(ctx)
+		list := d.Backups[0].Among(s.series.Dir.Backups)
 		return timetravel.Remote(list, s.fetchLater, s.series.Unread)
 	}, nil
 }
