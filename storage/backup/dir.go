@@ -69,8 +69,8 @@ func readDir(path string) (*Dir, error) {
 		switch name := e.Name(); {
 		case backupName.MatchString(name):
 			b, err := readManifest(filepath.Join(path, name))
-			if _, gone := os.Lstat(filepath.Join(path, name)); errors.Is(gone, os.ErrNotExist) {
-				continue // a job has just removed it
+			if isGone(filepath.Join(path, name)) {
+				continue
 			}
 			if errors.Is(err, ErrCorrupt) {
 				err = fmt.Errorf("%w; move %s away to use the other backups", err, name)
@@ -98,6 +98,12 @@ func readDir(path string) (*Dir, error) {
 		}
 	}
 	return d, nil
+}
+
+// isGone reports whether a job has removed a backup since its directory was listed.
+func isGone(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // lockDir creates a directory for backups if necessary, and locks it.

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,7 +12,7 @@ import (
 func (d *Dir) IsOneBackup() bool { return len(d.Backups) == 1 && d.Backups[0].Path == d.Path }
 
 // Siblings returns the backups of b's series in its parent directory. If b is a symbolic link, it
-// also searches beside the target. The error says why one that is not older may be missing.
+// also searches beside the target. The error says why one may be missing.
 func (b *Backup) Siblings() (siblings []*Backup, unread error) {
 	parents := []string{filepath.Join(b.Path, "..")}
 	target, unread := filepath.EvalSymlinks(b.Path)
@@ -27,12 +26,10 @@ func (b *Backup) Siblings() (siblings []*Backup, unread error) {
 			if !backupName.MatchString(e.Name()) {
 				continue
 			}
-			other, err := readManifest(filepath.Join(parent, e.Name()))
-			var number int
-			_, _ = fmt.Sscanf(e.Name(), "%d", &number)
-			if err == nil && other.Series == b.Series {
+			path := filepath.Join(parent, e.Name())
+			if other, err := readManifest(path); err == nil && other.Series == b.Series {
 				siblings = append(siblings, other)
-			} else if number >= b.Number {
+			} else if !isGone(path) {
 				unread = cmp.Or(unread, err)
 			}
 		}

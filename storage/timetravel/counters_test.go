@@ -150,7 +150,8 @@ func TestLaterCountersBesideTheNamedBackup(t *testing.T) {
 	assert.Equal(t, "map[/:4] <nil>", after(path("2-3")+"/"))
 
 	corrupt(t, filepath.Join(path("0-2"), "backup.json"), "test")
-	assert.Equal(t, "map[/:4] <nil>", after(path("2-3")))
+	assert.Regexp(t, `^map\[/:4\] ?sequence .*000001-.* corrupt`, after(path("2-3")))
+	require.NoError(t, os.RemoveAll(path("0-2")))
 	corrupt(t, filepath.Join(path("5-6"), "backup.json"), "test")
 	assert.Regexp(t, `^map\[/:3\] ?sequence .*000004-.* corrupt`, after(path("2-3")))
 }

@@ -9,27 +9,27 @@ import (
 	"zebu/storage/backup"
 )
 
-// WithSiblings returns s, or if its URL names one backup, a series that also has the later ones.
-// That prints no warnings: Unread says what it lacks.
+// WithSiblings returns s, or if its URL names one backup, the whole series. Older backups matter
+// too, because they can have another history. The result prints no warnings: Unread says what it
+// lacks. It ends the search if the store is unavailable for two backups in a row.
 func (s *Series) WithSiblings(ctx context.Context) *Series {
 	if !s.Dir.IsOneBackup() {
 		return s
 	}
-	parent, number := *s.store, s.Dir.Backups[0].Number
+	parent := *s.store
 	parent.prefix = path.Dir(parent.prefix)
 	listings, err := parent.list(ctx, parent.prefix, "")
 	if err != nil {
 		s.Unread = err
 		return s
 	}
-	listings = relevantTo(number, listings)
 	all, described := parent.newSeries(func(error) {}), map[*listing]*backup.Backup{}
 	wasDown := false
 	for _, l := range slices.Backward(listings) {
 		b, err := all.describe(ctx, l, false)
 		if err == nil {
 			described[l] = b
-		} else if l.number >= number {
+		} else {
 			s.Unread = err
 		}
 		isDown := err != nil && !isUnreadable(err)
@@ -44,15 +44,4 @@ func (s *Series) WithSiblings(ctx context.Context) *Series {
 	}
 	all.Unread = cmp.Or(s.Unread, all.Unread)
 	return all
-}
-
-// relevantTo omits the old backups. It begins with the one before this number, whose log can be
-// longer or from another history, or earlier if two have the same number.
-func relevantTo(number int, listings []*listing) []*listing {
-	for i := range len(listings) - 1 {
-		if next := listings[i+1].number; next >= number || next == listings[i].number {
-			return listings[i:]
-		}
-	}
-	return listings
 }

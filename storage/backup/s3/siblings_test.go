@@ -5,7 +5,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,17 +37,11 @@ func TestWithSiblings(t *testing.T) {
 		return fmt.Sprint(numbers, series.Unread)
 	}
 	denied := unreadable{errInjected}
-	assert.Equal(t, "[2 3 4 5 6] <nil>", read(".", nil, nil))
-	assert.Equal(t, "[2 3 4 5 6] injected", read(".", nil, errInjected))
-	assert.Equal(t, "[3 4 5 6] <nil>", read("/000002-", denied, nil))
-	assert.Regexp(t, `^\[2 3 6\] .*000004-`, read("/00000[45]-", denied, nil))
-	assert.Regexp(t, `^\[2 3 5\] .*000004-`, read("/00000[46]-", errInjected, nil))
+	assert.Equal(t, "[1 2 3 4 5 6] <nil>", read(".", nil, nil))
+	assert.Equal(t, "[1 2 3 4 5 6] injected", read(".", nil, errInjected))
+	assert.Regexp(t, `^\[2 3 4 5 6\] .*000001-`, read("/000001-", denied, nil))
+	assert.Regexp(t, `^\[1 2 3 6\] .*000004-`, read("/00000[45]-", denied, nil))
+	assert.Regexp(t, `^\[1 2 3 5\] .*000004-`, read("/00000[46]-", errInjected, nil))
 	assert.Regexp(t, `^\[6\] .*000004-`, read("/00000[45]-", errInjected, nil))
 	assert.Regexp(t, `^\[3\] .*000005-`, read(".", errInjected, nil))
-
-	s.objects[strings.Replace(third, "/000003-2001", "/000003-2000", 1)] = nil
-	assert.Regexp(t, `^\[2 3 4 5 6\] .*000003-2000`, read(".", nil, nil), "an unreadable fork")
-	s.lose("/000003-2000")
-	s.objects[strings.Replace(third, "/000003-2001", "/000001-2000", 1)] = nil
-	assert.Regexp(t, `^\[1 2 3 4 5 6\] `, read(".", nil, nil), "an earlier fork")
 }
