@@ -3,15 +3,20 @@ package s3
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"net/http"
 	"path"
 	"slices"
+
+	"github.com/minio/minio-go/v7"
 
 	"zebu/storage/backup"
 )
 
 // WithSiblings returns s, or if its URL names one backup, the whole series. Older backups matter
 // too, because they can have another history. The result prints no warnings: Unread says what it
-// lacks. It ends the search if the store is unavailable for two backups in a row.
+// lacks.
 func (s *Series) WithSiblings(ctx context.Context) *Series {
 	if !s.Dir.IsOneBackup() {
 		return s
@@ -23,14 +28,39 @@ func (s *Series) WithSiblings(ctx context.Context) *Series {
 		s.Unread = err
 		return s
 	}
-	all, described := parent.newSeries(func(error) {}), map[*listing]*backup.Backup{}
-	wasDown := false
+	all := parent.newSeries(func(err error) {
+		if !isDeleted(err) { // retention may have removed it since the listing
+			s.Unread = err
+		}
+	})
+	described := all.describeWhileAvailable(ctx, listings)
+	s.Unread = cmp.Or(s.Unread, contradiction(listings, described))
+	all.warn = func(error) {}
+	if err := all.link(listings, described); err != nil {
+		s.Unread = cmp.Or(s.Unread, err)
+		return s
+	}
+	all.Unread = cmp.Or(s.Unread, all.Unread)
+	return all
+}
+
+func isDeleted(err error) bool {
+	u, ok := errors.AsType[unreadable](err)
+	return ok && minio.ToErrorResponse(u.error).StatusCode == http.StatusNotFound
+}
+
+// describeWhileAvailable reads the manifests, the newest first, and warns of errors. It stops if
+// the store is unavailable for two backups in a row.
+func (s *Series) describeWhileAvailable(
+	ctx context.Context, listings []*listing,
+) map[*listing]*backup.Backup {
+	described, wasDown := map[*listing]*backup.Backup{}, false
 	for _, l := range slices.Backward(listings) {
-		b, err := all.describe(ctx, l, false)
+		b, err := s.describe(ctx, l, false)
 		if err == nil {
 			described[l] = b
 		} else {
-			s.Unread = err
+			s.warn(err)
 		}
 		isDown := err != nil && !isUnreadable(err)
 		if isDown && wasDown {
@@ -38,10 +68,18 @@ func (s *Series) WithSiblings(ctx context.Context) *Series {
 		}
 		wasDown = isDown
 	}
-	if err := all.link(listings, described); err != nil {
-		s.Unread = cmp.Or(s.Unread, err)
-		return s
+	return described
+}
+
+// contradiction reports two neighbours with different histories, even if they are incomplete.
+func contradiction(listings []*listing, described map[*listing]*backup.Backup) error {
+	for i := range len(listings) - 1 {
+		l, next := listings[i], listings[i+1]
+		a, b := described[l], described[next]
+		if l.number == next.number || (a != nil && b != nil && backup.Diverged(a, b)) {
+			return fmt.Errorf("%w: %s and %s",
+				backup.ErrTwoHistories, path.Base(l.dir), path.Base(next.dir))
+		}
 	}
-	all.Unread = cmp.Or(s.Unread, all.Unread)
-	return all
+	return nil
 }
