@@ -250,7 +250,9 @@ func (s *Series) describe(ctx context.Context, l *listing, needed bool) (*backup
 			continue // each try would wait for the store again
 		}
 		m, _, err := s.store.read(ctx, p)
-		damage = cmp.Or(err, damage)
+		if damage == nil || !isDeleted(err) {
+			damage = cmp.Or(err, damage)
+		}
 		if m != nil {
 			b := &backup.Backup{Path: s.store.url(l.dir), Manifest: *m}
 			if damage != nil {

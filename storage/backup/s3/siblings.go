@@ -28,11 +28,7 @@ func (s *Series) WithSiblings(ctx context.Context) *Series {
 		s.Unread = err
 		return s
 	}
-	all := parent.newSeries(func(err error) {
-		if !isDeleted(err) { // retention may have removed it since the listing
-			s.Unread = err
-		}
-	})
+	all := parent.newSeries(func(err error) { s.Unread = err })
 	described := all.describeWhileAvailable(ctx, listings)
 	s.Unread = cmp.Or(s.Unread, contradiction(listings, described))
 	all.warn = func(error) {}
@@ -59,7 +55,7 @@ func (s *Series) describeWhileAvailable(
 		b, err := s.describe(ctx, l, false)
 		if err == nil {
 			described[l] = b
-		} else {
+		} else if !isDeleted(err) { // retention may have removed it since the listing
 			s.warn(err)
 		}
 		isDown := err != nil && !isUnreadable(err)
@@ -71,15 +67,17 @@ func (s *Series) describeWhileAvailable(
 	return described
 }
 
-// contradiction reports two neighbours with different histories, even if they are incomplete.
+// contradiction reports a backup that contradicts the one before, even if they are incomplete.
 func contradiction(listings []*listing, described map[*listing]*backup.Backup) error {
-	for i := range len(listings) - 1 {
-		l, next := listings[i], listings[i+1]
-		a, b := described[l], described[next]
-		if l.number == next.number || (a != nil && b != nil && backup.Diverged(a, b)) {
-			return fmt.Errorf("%w: %s and %s",
-				backup.ErrTwoHistories, path.Base(l.dir), path.Base(next.dir))
+	var previous *backup.Backup
+	for i, l := range listings {
+		b := described[l]
+		hasTwin := i > 0 && listings[i-1].number == l.number
+		if hasTwin || (previous != nil && b != nil && backup.Diverged(previous, b)) {
+			return fmt.Errorf("%w: %s and an earlier backup",
+				backup.ErrTwoHistories, path.Base(l.dir))
 		}
+		previous = cmp.Or(b, previous)
 	}
 	return nil
 }

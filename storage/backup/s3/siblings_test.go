@@ -2,6 +2,7 @@ package s3
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"path"
 	"regexp"
@@ -55,8 +56,19 @@ func TestUnreadableSiblings(t *testing.T) {
 	assert.Regexp(t, `^\[1 2 3 5\] .*000004-`, s.siblings("/00000[46]-", errInjected))
 	assert.Regexp(t, `^\[6\] .*000004-`, s.siblings("/00000[45]-", errInjected))
 	assert.Regexp(t, `^\[3\] .*000005-`, s.siblings(".", errInjected))
+	assert.Regexp(t, `^\[1 2 3 4 5 6\] .*000001-`, s.siblings("/000001-.*/log", deleted))
 
 	series := s.third()
+	s.refuse("/000001-")
+	for key := range s.refused {
+		s.refused[key] = deleted
+		if strings.Contains(key, "/log") {
+			s.refused[key] = denied
+		}
+	}
+	assert.ErrorContains(t, series.WithSiblings(t.Context()).Unread, "/log")
+
+	series = s.third()
 	series.Unread = errInjected
 	assert.Equal(t, errInjected, series.WithSiblings(t.Context()).Unread)
 }
@@ -68,11 +80,18 @@ func TestIncompleteSiblings(t *testing.T) {
 		first := s.newest().Name()
 		s.play("+")
 		if want != `<nil>$` { // a rollback
-			s.edit(func(b *backup.Backup) { b.First.Zxid, b.First.Time = 1, time.Now() })
+			s.edit(func(b *backup.Backup) {
+				b.First.Zxid, b.First.Time = 0, time.Now()
+				b.Last = b.First
+			})
 		}
 		s.play("c.+d.")
 		s.lose(first + "/complete")
 		assert.Regexp(t, `^\[2 3\] `+want, s.siblings(".", nil))
+		maps.DeleteFunc(s.objects, func(key string, _ []byte) bool {
+			return strings.Contains(key, "/000002-") && !strings.Contains(key, "/znodes")
+		})
+		assert.Regexp(t, `^\[3\] `+want, s.siblings(".", nil), "the second has no manifest")
 	}
 
 	s := newSite(t)
