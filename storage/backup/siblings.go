@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -49,4 +50,22 @@ func (b *Backup) Among(series []*Backup) *Dir {
 	return &Dir{Backups: slices.SortedFunc(maps.Values(byName), func(a, b *Backup) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), a.First.Time.Compare(b.First.Time))
 	})}
+}
+
+// FirstFork finds the first backup that contradicts the one before it, or the earlier one with the
+// highest zxid. It returns the index of that earlier one, and an error that names both. If there is
+// no fork, it returns the length of the list.
+func FirstFork(list []*Backup) (int, error) {
+	highest := 0
+	for i := 1; i < len(list); i++ {
+		for _, earlier := range []int{highest, i - 1} {
+			if a, b := list[earlier], list[i]; Diverged(a, b) {
+				return earlier, fmt.Errorf("%w: %s and %s", ErrTwoHistories, a.Name(), b.Name())
+			}
+		}
+		if list[i].Last.Zxid >= list[highest].Last.Zxid {
+			highest = i
+		}
+	}
+	return len(list), nil
 }

@@ -41,3 +41,21 @@ func TestSiblingsReportOnlyUnreadableBackups(t *testing.T) {
 	_, unread = b.Siblings()
 	assert.ErrorIs(t, unread, ErrCorrupt)
 }
+
+func TestFirstFork(t *testing.T) {
+	hourly := func(number int, hour int64, first, last proto.Zxid) *Backup {
+		b := numbered(number, hour*3600, last)
+		b.First.Zxid, b.Last.Time = first, b.First.Time
+		return b
+	}
+	list := []*Backup{hourly(1, 0, 1, 5), hourly(2, 1, 5, 30), hourly(3, 1, 10, 12)}
+	fork, err := FirstFork(list)
+	assert.Equal(t, 3, fork, "a log may continue beyond the next snapshot")
+	require.NoError(t, err)
+
+	for want, next := range map[int]*Backup{1: hourly(4, 2, 20, 20), 2: hourly(3, 2, 30, 30)} {
+		fork, err = FirstFork(append(list[:3:3], next))
+		assert.Equal(t, want, fork)
+		assert.ErrorContains(t, err, list[want].Name()+" and "+next.Name())
+	}
+}

@@ -98,7 +98,7 @@ func (r *counterReader) readSnapshot(read func(storage.Builder) error) error {
 // Overlaps do not change a maximum.
 func (r *counterReader) readBackups(ctx context.Context, s backups) error {
 	list := s.dir.Backups
-	fork, warning := firstFork(list)
+	fork, warning := backup.FirstFork(list)
 	known := r.state.Zxid // the counters at this zxid have been read
 	for i, b := range list {
 		if i >= fork {
@@ -129,17 +129,6 @@ func (r *counterReader) readBackups(ctx context.Context, s backups) error {
 		warning = cmp.Or(warning, err)
 	}
 	return warning
-}
-
-// firstFork returns the index of the first backup that the next one contradicts, and an error that
-// names both. If there is none, it returns the length of the list.
-func firstFork(list []*backup.Backup) (int, error) {
-	for i := range len(list) - 1 {
-		if a, b := list[i], list[i+1]; backup.Diverged(a, b) {
-			return i, fmt.Errorf("%w: %s and %s", backup.ErrTwoHistories, a.Name(), b.Name())
-		}
-	}
-	return len(list), nil
 }
 
 func (r *counterReader) Txn(rec *storage.Record) error {

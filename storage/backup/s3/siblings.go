@@ -67,17 +67,18 @@ func (s *Series) describeWhileAvailable(
 	return described
 }
 
-// contradiction reports a backup that contradicts the one before, even if they are incomplete.
+// contradiction reports two backups with different histories, even if they are incomplete.
 func contradiction(listings []*listing, described map[*listing]*backup.Backup) error {
-	var previous *backup.Backup
+	var list []*backup.Backup
 	for i, l := range listings {
-		b := described[l]
-		hasTwin := i > 0 && listings[i-1].number == l.number
-		if hasTwin || (previous != nil && b != nil && backup.Diverged(previous, b)) {
-			return fmt.Errorf("%w: %s and an earlier backup",
-				backup.ErrTwoHistories, path.Base(l.dir))
+		if i > 0 && listings[i-1].number == l.number {
+			return fmt.Errorf("%w: %s and %s",
+				backup.ErrTwoHistories, path.Base(listings[i-1].dir), path.Base(l.dir))
 		}
-		previous = cmp.Or(b, previous)
+		if b := described[l]; b != nil {
+			list = append(list, b)
+		}
 	}
-	return nil
+	_, err := backup.FirstFork(list)
+	return err
 }
