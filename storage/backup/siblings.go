@@ -59,7 +59,7 @@ func FirstFork(list []*Backup) (int, error) {
 	highest := 0
 	for i := 1; i < len(list); i++ {
 		for _, earlier := range []int{highest, i - 1} {
-			if a, b := list[earlier], list[i]; Diverged(a, b) {
+			if a, b := list[earlier], list[i]; Diverged(a, b) || b.Last.contradicts(&a.Last) {
 				return earlier, fmt.Errorf("%w: %s and %s", ErrTwoHistories, a.Name(), b.Name())
 			}
 		}

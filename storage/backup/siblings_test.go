@@ -58,4 +58,8 @@ func TestFirstFork(t *testing.T) {
 		assert.Equal(t, want, fork)
 		assert.ErrorContains(t, err, list[want].Name()+" and "+next.Name())
 	}
+
+	list[2].Last.Time = list[2].Last.Time.Add(time.Hour)
+	fork, _ = FirstFork(list)
+	assert.Equal(t, 1, fork, "a log ends later, but at a lower zxid")
 }

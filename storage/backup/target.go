@@ -85,12 +85,15 @@ func (d *Dir) Find(t Target) (found *Backup, err error) {
 }
 
 // Diverged reports whether a backup and the next one contradict each other: they have the same
-// number, different transactions at one zxid, or a lower zxid at a later time.
-func Diverged(a, b *Backup) bool {
-	end, begin := &a.Last, &b.First
-	differs := end.Zxid == begin.Zxid && end.Txn != begin.Txn && end.Txn != "" && begin.Txn != ""
-	wentBack := begin.Zxid < end.Zxid && begin.Time.Sub(end.Time) > clockSkew
-	return a.Number == b.Number || differs || wentBack
+// number, or the snapshot of b contradicts the end of a.
+func Diverged(a, b *Backup) bool { return a.Number == b.Number || b.First.contradicts(&a.Last) }
+
+// contradicts reports whether p has another transaction at the same zxid, or a lower zxid at a
+// later time.
+func (p *Position) contradicts(other *Position) bool {
+	differs := p.Zxid == other.Zxid && p.Txn != other.Txn && p.Txn != "" && other.Txn != ""
+	wentBack := p.Zxid < other.Zxid && p.Time.Sub(other.Time) > clockSkew
+	return differs || wentBack
 }
 
 // BeginsBy reports whether the snapshot is not after the target.
