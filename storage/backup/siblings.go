@@ -59,7 +59,8 @@ func FirstFork(list []*Backup) (int, error) {
 	highest := 0
 	for i := 1; i < len(list); i++ {
 		for _, earlier := range []int{highest, i - 1} {
-			if a, b := list[earlier], list[i]; Diverged(a, b) || b.Last.contradicts(&a.Last) {
+			a, b := list[earlier], list[i]
+			if Diverged(a, b) || b.Last.contradicts(&a.Last) || a.Last.contradicts(&b.Last) {
 				return earlier, fmt.Errorf("%w: %s and %s", ErrTwoHistories, a.Name(), b.Name())
 			}
 		}

@@ -62,4 +62,8 @@ func TestFirstFork(t *testing.T) {
 	list[2].Last.Time = list[2].Last.Time.Add(time.Hour)
 	fork, _ = FirstFork(list)
 	assert.Equal(t, 1, fork, "a log ends later, but at a lower zxid")
+
+	list[0].Last.Time = list[2].Last.Time
+	fork, _ = FirstFork(list)
+	assert.Equal(t, 0, fork, "the earlier backup has that log")
 }
