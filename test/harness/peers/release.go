@@ -22,6 +22,7 @@ var Releases = []Release{
 	{"0.7.0", "01a1438b337779cb8bd037fc4fc7c4a5eb9441b2"},
 	{"0.8.0", "70f51f556a8013de311e7db1f48bd32833061e28"},
 	{"0.9.0", "86b7fbfb718f63aee70c313ab127b86799d411b1"},
+	{"0.10.0", "eff70d988df5cbedc437402e9dd1ecac48dac9fe"},
 }
 
 // Build returns the program of the release. The first call builds it from the history of this
