@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -193,4 +194,39 @@ func TestWipedServerWithOracleElectsNoStalePeer(t *testing.T) {
 			assert.True(t, stale.m.WaitsForAbstainers())
 		})
 	}
+}
+
+// Half of the voters are lost. The operator recovers one survivor, and wipes the others. Then the
+// lost half returns while the recovered server restarts.
+func lostHalfReturns(t testing.TB) {
+	for variant := range variants(t, 16) {
+		size, is := 4+2*int(variant%2), func(bit int) bool { return variant>>bit&1 != 0 }
+		all := list(1, 2, 3, 4, 5, 6)[:size]
+		s := newSite(t, variant, size, all...)
+		survivor, wiped, lost := s.host(1), all[1:size/2], all[size/2:]
+		s.off(all...)
+		s.dismissClients()
+		if is(1) {
+			require.True(t, s.acceptLossOn(survivor), s.Err())
+		} else {
+			require.True(t, s.continueAlone(survivor), s.Err())
+		}
+		for _, id := range wiped {
+			s.wipe(id, true)
+		}
+		if is(2) && !is(1) { // they hear of the recovered history, but cannot get it
+			s.run(all, wiped...)
+		}
+		s.off(1)
+		returns := [][]proto.ServerID{slices.Concat(wiped, lost), slices.Concat(lost, wiped)}
+		for _, id := range returns[variant>>3%2] {
+			s.run(all, id)
+			require.Nil(t, s.newestLeader(), "variant %d", variant)
+		}
+	}
+}
+
+func init() {
+	scenarios = append(scenarios,
+		scenario{"the lost half returns", lostHalfReturns, []string{"WipedVoterRevivesHalf"}})
 }

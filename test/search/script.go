@@ -215,6 +215,23 @@ func (s *Script) EditLines(id proto.ServerID, voters ...proto.ServerID) {
 	})
 }
 
+// Weigh edits the files of all servers, which must be stopped. The heavy one gets half of the
+// weight, so that three servers can split like an even number.
+func (s *Script) Weigh(heavy proto.ServerID) {
+	s.state.record.isEdited = true // the checks of quorums only count servers
+	for n := range node(members) {
+		d := s.world.server(&s.state, n).disk
+		d.committed = parseConfig(fmt.Sprintf("%s\ngroup.1=1:2:3\nweight.%d=2", firstConfig.text, heavy))
+		s.world.setDisk(&s.state, n, d)
+	}
+}
+
+// Recover makes a stopped server the only member of a new ensemble, and starts it.
+func (s *Script) Recover(id proto.ServerID) {
+	s.do(func(w *world, st *state) error { return w.recoverDisk(st, nodeOf(id), recovery.Alone) })
+	s.Start(id)
+}
+
 // FollowAdvice takes the only step that is advised.
 func (s *Script) FollowAdvice() {
 	s.ExceedModel()

@@ -79,6 +79,21 @@ func halfShrunk(s *Script) {
 	s.EditLines(2, 2)
 }
 
+// halfLost: all are stopped. 3 has half of the weight, and was lost with a. 1 has been recovered,
+// and has written b. 2 has been wiped.
+func halfLost(s *Script) {
+	s.Stop(1, 2, 3)
+	s.Weigh(3)
+	s.Start(1, 2, 3)
+	s.Write(3, 1, 2)
+	s.Store(3)
+	s.Stop(1, 2, 3)
+	s.Recover(1)
+	s.Write(1)
+	s.Stop(1)
+	s.Wipe(2)
+}
+
 // named is a search with a name, and the known bugs that it must find.
 type named struct {
 	Search
@@ -196,6 +211,9 @@ var small = []named{
 		"ConsentIgnored"),
 	search("edited-lines", VotesOnly, halfShrunk, Bounds{Leaders: 2, Followers: 1},
 		"ConsentIgnored"),
+	search("half-returns", VotesOnly, halfLost,
+		Bounds{Leaders: 1, Followers: 1, Writes: 1, Timeouts: 1},
+		"WipedVoterRevivesHalf"),
 	search("unused-pair", Everything, unusedPair, Bounds{Followers: 1}),
 
 	early(search("early-break", AnyLeader, serving, Bounds{Followers: 1, Forwarded: 1, Breaks: 1},

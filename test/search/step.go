@@ -114,7 +114,7 @@ func (w *world) appendChoices(steps []step, s *state, b *Bounds, n node) []step 
 		steps = append(steps, step{stepGiveUp, n, server.leader})
 	case server.hasTimer:
 		steps = append(steps, step{kind: stepTimer, node: n})
-		if server.role != proto.Looking {
+		if server.role != proto.Looking && server.disk.committed.voters != n.set() {
 			steps = append(steps, step{kind: stepSilence, node: n})
 		}
 	}

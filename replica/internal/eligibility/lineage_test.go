@@ -10,8 +10,8 @@ import (
 	"zebu/replica/internal/parttest"
 )
 
-func TestEmptyMemberVotesIfWitnessesBlockTheNewestLineage(t *testing.T) {
-	const three, four, five, six = "1 2 3", "1 2 3 4", "1 2 3 4 5", "1 2 3 4 5 6"
+func TestEmptyMemberVotesIfWitnessesSufficeForTheNewestLineage(t *testing.T) {
+	const two, three, four, five, six = "1 2", "1 2 3", "1 2 3 4", "1 2 3 4 5", "1 2 3 4 5 6"
 	// from returns a witness that has last served with all six servers.
 	from := func(id proto.ServerID, z proto.Zxid, rules ...string) peerReport {
 		r := peerReport{from: id, hasHistory: true, witness: true, hasTxns: true, ownZxid: z}
@@ -29,13 +29,14 @@ func TestEmptyMemberVotesIfWitnessesBlockTheNewestLineage(t *testing.T) {
 		reports reports
 		want    reason
 	}{
-		"half":                  {four, reports{from(1, 1, four), from(2, 1, four)}, lineageIsWitnessed},
-		"beside an empty peer":  {four, reports{from(1, 1, four), from(2, 1, four), {from: 3}}, lineageIsWitnessed},
-		"less than half":        {four, reports{from(1, 1, four)}, awaitsReports},
-		"a peer has no lineage": {four, reports{from(1, 2, four), from(2, 1)}, mayHaveAcknowledged},
-		"a peer has not served": {four, reports{from(1, 2, four), unserved}, mayHaveAcknowledged},
+		"a doubling":            {four, reports{from(1, 1, two, four), from(2, 1, two)}, lineageIsWitnessed},
+		"beside an empty peer":  {four, reports{from(1, 1, two), from(2, 1, two), {from: 3}}, lineageIsWitnessed},
+		"half":                  {four, reports{from(1, 1, four), from(2, 1, four)}, mayHaveAcknowledged},
+		"half, while growing":   {five, reports{from(1, 1, four), from(2, 1, four)}, awaitsReports},
+		"a peer has no lineage": {four, reports{from(1, 2, two), from(2, 1)}, mayHaveAcknowledged},
+		"a peer has not served": {four, reports{from(1, 2, three), unserved}, mayHaveAcknowledged},
 		"a later rule is open":  {six, reports{from(1, 1, three), from(2, 1, three, six)}, awaitsReports},
-		"a later write":         {six, reports{from(1, 2, six), from(2, 1, three)}, awaitsReports},
+		"a later write":         {six, reports{from(1, 2, six), from(2, 1, three)}, mayHaveAcknowledged},
 		"an outdated rule":      {six, reports{from(1, 1, three, six), from(2, 2, three)}, lineageIsWitnessed},
 		// Witnesses that block an odd majority are a quorum, and need no further vote.
 		"an odd majority":     {five, reports{from(1, 1, five)}, mayHaveAcknowledged},
@@ -52,10 +53,12 @@ func TestEmptyMemberVotesIfWitnessesBlockTheNewestLineage(t *testing.T) {
 	b := voteInput{id: 3, config: parttest.Config(t, 1, 1, 2, 3)}
 	b.config.Groups = []quorum.Group{{ID: 1, Servers: b.config.Voters().IDs()}}
 	b.config.Weights = []quorum.Weight{{ID: 3, Value: 2}}
-	b.reports = reports{from(1, 1)}
-	b.reports[0].lineage = quorum.Lineage{b.config.Rule()}
+	b.reports = reports{from(1, 1), from(2, 1)}
+	for i := range b.reports {
+		b.reports[i].lineage = quorum.Lineage{b.config.Rule()}
+	}
 	_, why := decide(b)
-	assert.Equal(t, awaitsReports, why, "with weights, the two other servers are half")
+	assert.Equal(t, mayHaveAcknowledged, why, "with weights, the two other servers are half")
 
 	b = voteInput{id: 6, config: parttest.Config(t, 1, quorum.ParseIDs(six).IDs()...)}
 	for id := proto.ServerID(1); id <= 3; id++ {

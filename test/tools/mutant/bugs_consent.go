@@ -4,7 +4,9 @@ package mutant
 func init() {
 	const leader, member = "zab/consent.go", "replica/consent.go"
 	Bugs = append(Bugs, bug("ConsentIgnored", "a leader needs only a quorum of its own lines",
-		instead(member, `Earlier: «earlier»`, `nil`)))
+		instead(member, `Earlier: «earlier»`, `nil`)),
+		bug("WipedVoterRevivesHalf", "a wiped member elects the half that a recovery has replaced",
+			always("replica/internal/eligibility/lineage.go", `l[0].Verifier().HasQuorum(witnesses)`)))
 	addBug("zab", "TestLeaderNeedsTheConsentOfEachEarlierRule", "WipedVoterConsents",
 		"a wiped voter counts like one with its data",
 		always(leader, `l.consent.kept.Has(id)`))
