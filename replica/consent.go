@@ -67,6 +67,9 @@ func (e *elector) earlierRules() quorum.Lineage {
 	l, c := e.voter.Lineage(), e.Config()
 	hasReached := c.Version <= max(e.r.LastLogged(), proto.MakeZxid(e.current, 0))
 	switch {
+	case l == nil && e.current == 0 && e.r.LastLogged() > 0:
+		// Until this member enters an epoch, it can return to standalone mode and take more writes.
+		return quorum.Lineage{{Voters: []proto.ServerID{e.o.ID}}}
 	case !e.o.Reconfig || !hasReached || !l.LeadsTo(c):
 		return l
 	case l != nil && e.isReconfigured():

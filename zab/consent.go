@@ -22,8 +22,9 @@ type Succession struct {
 
 // consent is what a leader has learnt about its [Succession], beyond the answers of its voters.
 type consent struct {
-	// kept are the servers that have entered an earlier epoch, and still have that history. Between
-	// its first packet and ACKEPOCH, any server with an accepted epoch counts.
+	// kept are the servers that have entered an earlier epoch, and still have that history. A former
+	// standalone server has no epoch, and counts if it has exactly the leader's history. Between its
+	// first packet and ACKEPOCH, any server with an accepted epoch counts.
 	kept         quorum.Set
 	observers    quorum.Set // have reported their accepted epochs
 	observerAcks quorum.Set // have accepted the new epoch, and log durably
@@ -52,8 +53,9 @@ func (c *consent) recordInfo(p *peer, accepted proto.Epoch) {
 // like one with its data.
 const forgotNothing = "\x02"
 
-// recordAckEpoch handles the ACKEPOCH of a learner that is not ahead of the leader.
-func (c *consent) recordAckEpoch(p *peer, suffix []byte) {
+// recordAckEpoch handles the ACKEPOCH of a learner that is not ahead of the leader, whose history
+// ends at last.
+func (c *consent) recordAckEpoch(p *peer, suffix []byte, last proto.Zxid) {
 	c.kept.Remove(p.id)
 	switch {
 	case p.last == -1:
@@ -64,7 +66,7 @@ func (c *consent) recordAckEpoch(p *peer, suffix []byte) {
 		if p.observer {
 			c.observerAcks.Add(p.id)
 		}
-		if p.currentEpoch > 0 || string(suffix) == forgotNothing {
+		if p.currentEpoch > 0 || (last > 0 && p.last == last) || string(suffix) == forgotNothing {
 			c.kept.Add(p.id)
 		}
 	}
@@ -96,12 +98,14 @@ func (l *Leader) missingConsent(accepting quorum.Set) string {
 				"restart the missing servers with the same server lines: %v", absent)
 		}
 	}
-	for _, rule := range s.Earlier {
+	for i, rule := range s.Earlier {
 		v, rest := rule.Verifier(), rule.Without(kept)
+		// No ensemble has written the data. The first rule is then that of a standalone server.
+		isFirstStart := s.IsEmpty || (i > 0 && l.o.Last.Epoch() == 0)
 		switch {
 		case l.hasQuorum(v, kept):
 		case v.HasQuorum(present) && !v.HasQuorum(rest): // every quorum has one with its data
-		case s.IsEmpty && rule.Without(accepting).Len() == 0: // the first start was interrupted
+		case isFirstStart && rule.Without(accepting).Len() == 0: // it was interrupted
 		default:
 			return fmt.Sprintf("its data was written by the voters %v, and needs a quorum of them. "+
 				"Restore the old server lines, or start the missing servers with their data: %v",

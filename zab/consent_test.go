@@ -88,6 +88,41 @@ func TestLeaderNeedsTheConsentOfEachEarlierRule(t *testing.T) {
 	}
 }
 
+func TestConsentWhileAStandaloneServerGrows(t *testing.T) {
+	type zxids = map[proto.ServerID]proto.Zxid
+	const last = 7
+	three, five := serverIDs{1, 2, 3}, serverIDs{1, 2, 3, 4, 5}
+	for name, c := range map[string]struct {
+		earlier  quorum.Lineage // the last rule has the lines of leader 1
+		learners zxids          // none has entered an epoch
+		consents bool
+	}{
+		"the standalone server leads": {rules(serverIDs{1}), zxids{}, true},
+		"it follows":                  {rules(serverIDs{2}, three), zxids{2: last}, true},
+		"it was wiped":                {rules(serverIDs{2}, three), zxids{2: 0, 3: 0}, false},
+		"it has lost writes":          {rules(serverIDs{2}, three), zxids{2: last - 1, 3: 0}, false},
+		"all five answer":             {rules(serverIDs{2}, five), zxids{2: last, 3: 0, 4: 0, 5: 0}, true},
+		"one of five is missing":      {rules(serverIDs{2}, five), zxids{2: last, 3: 0, 4: 0}, false},
+		"it ran ZooKeeper":            {rules(five), zxids{2: last, 3: 0, 4: 0, 5: 0}, false},
+	} {
+		o := LeaderOptions{ID: 1, Last: last, Log: NewCommitLog(0), Timing: playedTiming}
+		o.Committed = testConfig(c.earlier[len(c.earlier)-1].Voters, nil, 0)
+		o.Succession.Earlier = c.earlier
+		l := NewLeader(o, 0)
+		for id := range c.learners {
+			l.LinkUp(id)
+			info := infoPacket(id, proto.ExtDurable)
+			info.Zxid = proto.MakeZxid(1, 0)
+			l.Recv(id, info)
+		}
+		l.DiskWriteDone(AcceptEpoch)
+		for id, z := range c.learners {
+			l.Recv(id, packet(proto.PacketAckEpoch, z, proto.AppendInt32(nil, 0)...))
+		}
+		assert.Equal(t, c.consents, l.HasConsent(), name)
+	}
+}
+
 func TestEarlierQuorumMustAlsoEnterTheEpoch(t *testing.T) {
 	s := Succession{Earlier: rules(serverIDs{1, 2, 3, 4, 5}), EntersLast: true}
 	p := newPlayedLeader(t, LeaderOptions{Succession: s}, 1, 2, 3)

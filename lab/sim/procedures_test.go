@@ -21,8 +21,14 @@ import (
 )
 
 // procedures are the ordinary edits of static server lines. Each word has the ids of the voters of
-// one step, and after a plus sign those of the observers.
+// one step, and after a plus sign those of the observers. An s stands for a standalone server.
 var procedures = map[string]string{
+	"standalone-2":  "1s 12",
+	"standalone-3":  "1s 123",
+	"standalone-3h": "3s 123",
+	"standalone-4":  "1s 1234",
+	"standalone-5":  "1s 12345",
+	"standalone-3+": "1s 123+4",
 	"grow-1-2":      "1 12",
 	"grow-1-3":      "1 123",
 	"grow-2-4":      "12 1234",
@@ -57,8 +63,9 @@ var dimensions = [][]string{
 	// The first or the last of the original voters fails for good before the first edit.
 	{"all-alive", "first-dead", "last-dead"},
 	// In each step, there is one crash: of the leader after the first restart, or of the leader or
-	// the added servers during their first sync. They restart a second later.
-	{"no-crash", "leader-crash", "sender-crash", "receiver-crash"},
+	// the added servers during their first sync. They restart a second later. A standalone server may
+	// also crash, or lose the link, just before it learns that the first one has stored its data.
+	{"no-crash", "leader-crash", "sender-crash", "receiver-crash", "ack-crash", "ack-lost"},
 	{"heartbeats", "no-heartbeats"},
 }
 
@@ -93,6 +100,7 @@ var sampleProcedures = []string{
 	"grow-3-4/leader-last/added-first/fresh-ids/last-dead/no-crash/heartbeats",
 	"grow-3-6-down/leader-last/added-first/voter-ids/all-alive/no-crash/heartbeats",
 	"grow-3-6/leader-last/added-last/fresh-ids/all-alive/receiver-crash/heartbeats",
+	"standalone-5/leader-last/added-last/fresh-ids/all-alive/ack-crash/heartbeats",
 }
 
 var proceduresFlag = flag.String("sim.procedures", "", "run the procedures that match this regexp")
@@ -127,10 +135,16 @@ func allProcedures(selected *regexp.Regexp) (names []string) {
 		names = longer
 	}
 	needsAdded := regexp.MustCompile("added-last|voter-ids|observer-ids|sender-crash|receiver-crash")
+	fitsStandalone := regexp.MustCompile("/(leader-last|full-stop)/.*/fresh-ids/all-alive/")
 	return slices.DeleteFunc(names, func(name string) bool {
 		steps := stepsOf(name)
 		addsNone := addedIDs(steps).Len() == 0
 		needsAllVoters := len(strings.Split(steps[0], "+")[0]) < 3
+		if isStandalone(steps[0]) {
+			return !selected.MatchString(name) || !fitsStandalone.MatchString(name)
+		} else if strings.Contains(name, "/ack-") {
+			return true
+		}
 		return !selected.MatchString(name) || (addsNone && needsAdded.MatchString(name)) ||
 			(needsAllVoters && strings.Contains(name, "-dead"))
 	})
@@ -139,6 +153,8 @@ func allProcedures(selected *regexp.Regexp) (names []string) {
 func stepsOf(name string) []string {
 	return strings.Fields(procedures[strings.Split(name, "/")[0]])
 }
+
+func isStandalone(step string) bool { return strings.HasSuffix(step, "s") }
 
 func idsIn(text string) (ids quorum.Set) {
 	for _, digit := range text {
@@ -197,6 +213,11 @@ func newProcedure(t testing.TB, name string) *procedure {
 		h.keptOff = true
 	}
 	p.Start()
+	if isStandalone(steps[0]) {
+		p.config, p.words = p.linesOf(steps[0]), strings.Split(name, "/")
+		p.writeStandalone(p.host(idsIn(steps[0]).IDs()[0]))
+		return p
+	}
 	voters, observers, _ := strings.Cut(steps[0], "+")
 	past := steps[0]
 	if added := addedIDs(steps).String(); strings.Contains(name, "voter-ids") {
@@ -295,6 +316,7 @@ func (p *procedure) edit(next *quorum.Config) {
 		}
 	}
 	p.crashInFirstSync(added)
+	p.interruptAtFirstAck()
 	if p.has("full-stop") {
 		p.off(slices.Concat(kept, removed)...)
 	}
@@ -309,9 +331,40 @@ func (p *procedure) edit(next *quorum.Config) {
 		}
 	}
 	if p.has("added-last") {
-		p.restart(added...)
+		p.restartAdded(added)
 	}
 	p.off(removed...)
+}
+
+// restartAdded starts the servers that are added last: in turn after a standalone server, so that
+// only some of them have its data at a crash.
+func (p *procedure) restartAdded(ids []proto.ServerID) {
+	if !strings.HasPrefix(p.words[0], "standalone") {
+		p.restart(ids...)
+		return
+	}
+	for _, id := range ids {
+		p.restart(id)
+	}
+}
+
+func (p *procedure) interruptAtFirstAck() {
+	if !p.has("ack-crash") && !p.has("ack-lost") {
+		return
+	}
+	p.hooks.sending = func(sender *Host, packet *proto.QuorumPacket) {
+		if packet.Type != proto.PacketAck {
+			return
+		}
+		p.hooks.sending = nil
+		leader := p.host(sender.m.Leader())
+		if p.has("ack-crash") {
+			p.after(0, func() { p.crash(leader) })
+			return
+		}
+		leader.Pause()
+		p.after(Time(p.o.Tick)*Time(p.o.InitLimit+1)*Millisecond, leader.Resume)
+	}
 }
 
 func (p *procedure) inRestartOrder(ids []proto.ServerID) []proto.ServerID {

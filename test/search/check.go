@@ -15,6 +15,7 @@ type record struct {
 	writes       uint8                 // the number of writes that clients have sent
 	committed    writeSet              // the longest history that a server has served
 	acknowledged writeSet
+	standalone   writeSet // written before the ensemble began, and so on no quorum at first
 	configs      lineage
 	// isVoid says that the faults exceed what ZAB survives. The only check that remains here is that
 	// no server erases the last copy of a write that was committed before.
@@ -58,6 +59,8 @@ func (w *world) checkServer(s *state, n node) error {
 		r.configs.serve(server.disk.current)
 	}
 	switch {
+	case server.serving && !server.applied.contains(r.standalone):
+		return fmt.Errorf("server %v serves without %v of a standalone server", n, r.standalone)
 	case r.isVoid || !server.serving || r.isPrefix(server.applied, r.committed):
 	case r.isPrefix(r.committed, server.applied):
 		r.committed = server.applied
@@ -182,7 +185,8 @@ func (w *world) checkRest(s *state) error {
 			continue
 		}
 		leader := w.server(s, follower.leader)
-		hasQuorum := leader.hasQuorum(w.entered(s, leader))
+		entered := w.entered(s, leader)
+		hasQuorum := leader.hasQuorum(entered) && leader.report.Earlier.HasQuorums(entered.ids())
 		switch {
 		case leader.replaced:
 		case !leader.serving && hasQuorum:

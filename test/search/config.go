@@ -32,6 +32,13 @@ func (s nodeSet) String() string {
 	return "{" + strings.Join(ids, " ") + "}"
 }
 
+func (s nodeSet) ids() (ids quorum.Set) {
+	for n := range s.all {
+		ids.Add(n.id())
+	}
+	return ids
+}
+
 func nodesOf(ids quorum.Set) (s nodeSet) {
 	for _, id := range ids.IDs() {
 		s |= nodeOf(id).set()

@@ -177,10 +177,17 @@ func (d *driver) checkVote(n *proto.Notification) error {
 			d.applied(), zxidText(d.replica.Applied()))
 	case !d.disk.committed.voters.has(d.node):
 		return nil // it supports any candidate, and ZAB rejects one that is behind
+	case n.Zxid == 0 && d.isAddedVoter():
+		return nil // it lets the earlier voters win
 	case d.disk.newerThan(n.PeerEpoch, n.Zxid) && (n.History.Exists || n.PeerEpoch < d.disk.epoch()):
 		return fmt.Errorf("votes for %d, whose history is older than its own", n.Leader)
 	}
 	return nil
+}
+
+func (d *driver) isAddedVoter() bool {
+	l := quorum.ParseLineage(d.member.VotingRecord().Lineage)
+	return len(l) > 0 && !slices.Contains(l[0].Voters, d.node.id())
 }
 
 func (d *driver) SendMessages(messages []zab.Message) error {

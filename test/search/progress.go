@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"zebu/proto"
-	"zebu/quorum"
 )
 
 // A run without faults has rounds. In each, all links and disks do one step. Time passes when they
@@ -80,10 +79,7 @@ func (w *world) runRound(s *state) (busy bool, err error) {
 // Their earlier voters must be able to consent.
 func (w *world) lacksService(s *state) bool {
 	var voting nodeSet
-	var running quorum.Set
-	for n := range w.those(s, isUp).all {
-		running.Add(n.id())
-	}
+	running := w.those(s, isUp).ids()
 	waiting := false
 	for n := range node(members) {
 		server := w.server(s, n)

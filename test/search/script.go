@@ -8,6 +8,8 @@ import (
 	"zebu/proto"
 	"zebu/quorum"
 	"zebu/quorum/recovery"
+	"zebu/replica"
+	"zebu/storage"
 	"zebu/zab"
 )
 
@@ -224,6 +226,30 @@ func (s *Script) Weigh(heavy proto.ServerID) {
 		d.committed = parseConfig(fmt.Sprintf("%s\ngroup.1=1:2:3\nweight.%d=2", firstConfig.text, heavy))
 		s.world.setDisk(&s.state, n, d)
 	}
+}
+
+// RunStandalone gives a stopped and empty server the history of a standalone one, with the write a.
+func (s *Script) RunStandalone(id proto.ServerID) {
+	s.do(func(w *world, st *state) error {
+		n := nodeOf(id)
+		d := driver{process: &process{node: n, disk: w.server(st, n).disk}, options: &w.servers.options}
+		r, conn := d.newReplica(), &replica.Conn{}
+		err := r.Lead()
+		set := proto.SetDataRequest{Path: "/", Version: -1}
+		for _, plan := range []func(){
+			func() { r.Connect(conn, &proto.ConnectRequest{Timeout: firstTimeout}, startTime) },
+			func() { r.Submit(conn, &replica.Request{Op: proto.OpSetData, Body: set.Append(nil)}) },
+		} {
+			var b storage.Batch
+			r.LendLog(&b)
+			plan()
+			err = errors.Join(err, r.Apply(b.Txn(0)), d.disk.append(zab.Txn{Zxid: b.Last(), Data: b.Txn(0)}))
+		}
+		d.disk.voting.LastVoters = quorum.FormatIDs(id)
+		w.setDisk(st, n, d.disk)
+		st.record.writes, st.record.zxids[0], st.record.standalone = 1, 1, only(0)
+		return err
+	})
 }
 
 // Recover makes a stopped server the only member of a new ensemble, and starts it.

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"zebu/proto"
 	"zebu/replica"
 	"zebu/zab"
 )
@@ -92,6 +93,25 @@ func halfLost(s *Script) {
 	s.Write(1)
 	s.Stop(1)
 	s.Wipe(2)
+}
+
+// growing: 1 has written a as a standalone server, and has been elected by 2. 3 has never run.
+func growing(s *Script) {
+	s.Stop(1, 2, 3)
+	s.RunStandalone(1)
+	s.take(step{kind: stepStart, node: nodeOf(1)})
+	s.take(step{kind: stepStart, node: nodeOf(2)})
+	s.assign(1, []proto.ServerID{2})
+}
+
+// halfGrown: all are stopped. Of these, only 2 has entered the first epoch.
+func halfGrown(s *Script) {
+	growing(s)
+	for s.err == nil && s.world.server(&s.state, nodeOf(2)).disk.current == 0 {
+		st, _ := s.next(1, 2)
+		s.take(st)
+	}
+	s.Stop(1, 2)
 }
 
 // named is a search with a name, and the known bugs that it must find.
@@ -214,6 +234,8 @@ var small = []named{
 	search("half-returns", VotesOnly, halfLost,
 		Bounds{Leaders: 1, Followers: 1, Writes: 1, Timeouts: 1},
 		"WipedVoterRevivesHalf"),
+	search("half-grown", VotesOnly, halfGrown, Bounds{Leaders: 1, Followers: 1},
+		"StandaloneHasNoConsent"),
 	search("unused-pair", Everything, unusedPair, Bounds{Followers: 1}),
 
 	early(search("early-break", AnyLeader, serving, Bounds{Followers: 1, Forwarded: 1, Breaks: 1},
@@ -271,6 +293,7 @@ var large = []named{
 	search("wipe-pair", VotesOnly, pair, Bounds{Leaders: 1, Followers: 1, Wipes: 1}),
 	search("damage-pair", VotesOnly, pair, Bounds{Leaders: 1, Followers: 1, Damages: 1}),
 	search("added", VotesOnly, grownFromTwo, Bounds{Leaders: 1, Followers: 2}),
+	search("growing", AnyLeader, growing, Bounds{Leaders: 1, Followers: 2, Crashes: 1}),
 	search("whole-restart", Everything, unequal, Bounds{Leaders: 1, Followers: 2}),
 	search("whole-failover", Everything, serving,
 		Bounds{Leaders: 1, Followers: 1, Writes: 1, Crashes: 1}),

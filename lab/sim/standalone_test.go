@@ -1,0 +1,88 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"zebu/proto"
+	"zebu/replica"
+	"zebu/storage"
+)
+
+// writeStandalone runs a stopped server standalone. One session changes a znode that the model does
+// not have, and closes. The checkers take the result for committed.
+func (s *script) writeStandalone(h *Host) {
+	t := s.t
+	require.NoError(t, h.open(h.disk))
+	h.history.Member, h.history.Replayed = false, nil
+	found, err := h.history.Recover(h.clock())
+	require.NoError(t, err)
+	r, conn := found.Replica, &replica.Conn{}
+	before := r.Applied()
+	commit := func(plan func()) {
+		var b storage.Batch
+		r.LendLog(&b)
+		plan()
+		require.NoError(t, h.store.Log().Append(&b))
+		for i := range b.Len() {
+			require.NoError(t, r.Apply(b.Txn(i)))
+		}
+	}
+	set := proto.SetDataRequest{Path: proto.SystemPath, Data: []byte("x"), Version: -1}
+	commit(func() { r.Connect(conn, &proto.ConnectRequest{Timeout: 4000}, h.mono()) })
+	commit(func() { r.Submit(conn, &replica.Request{Xid: 1, Op: proto.OpSetData, Body: set.Append(nil)}) })
+	commit(func() { r.Submit(conn, &replica.Request{Xid: 2, Op: proto.OpCloseSession}) })
+	_, err = h.store.WriteSnapshot(r.Image())
+	require.NoError(t, err)
+	require.NoError(t, h.store.Close())
+
+	c, z := &s.check, r.Applied()
+	h.rep = r
+	c.states[z] = &state{checksums: c.checksumsOf(h), tree: c.states[before].tree, parent: before}
+	c.committed, c.isCommitted[z] = append(c.committed, z), true
+	h.stop(false)
+}
+
+// The first attempt to grow fails when some added servers have entered the epoch, but server 1 has
+// not. It continues standalone, and the second attempt must keep those writes.
+func standaloneServerIsRolledBack(t testing.TB) {
+	needsNewEnsemble(t)
+	for _, c := range []struct{ voters, entered int }{{3, 1}, {3, 2}, {5, 2}, {5, 3}} {
+		all := list(1, 2, 3, 4, 5)[:c.voters]
+		s := site{script: newStoppedScript(t, 1, func(o *Options) {
+			o.Voters, o.SnapSync = c.voters, true // the model lacks the standalone transactions
+		})}
+		s.off(all...)
+		s.Start()
+		s.writeStandalone(s.host(1))
+		added := all[1 : 1+c.entered]
+		s.hooks.sending = func(h *Host, p *proto.QuorumPacket) {
+			if p.Type == proto.PacketAck {
+				s.Cut(h.node, s.host(1).node)
+			}
+		}
+		s.run(all, append(list(1), added...)...)
+		s.off(all...)
+		s.hooks.sending = nil
+		for _, id := range added {
+			s.Heal(s.host(id).node, s.host(1).node)
+			require.Positive(t, s.host(id).entered)
+		}
+		require.Zero(t, s.host(1).entered)
+
+		s.writeStandalone(s.host(1))
+		s.run(all, all[1:]...)
+		s.run(all, 1)
+		if s.newestLeader() == nil {
+			advice := (&procedure{site: s}).status()
+			require.Regexp(t, "^server 1 has the most data", advice[len(advice)-1])
+		}
+	}
+}
+
+func init() {
+	scenarios = append(scenarios,
+		scenario{"a standalone server is rolled back", standaloneServerIsRolledBack,
+			[]string{"StandaloneNotAsked"}})
+}
