@@ -113,6 +113,19 @@ func TestOlderObserverPreventsKeysAndAnID(t *testing.T) {
 	assert.Empty(t, n.r.Tree().SessionKeys())
 }
 
+func TestObserverWithoutALineRemovesKeys(t *testing.T) {
+	old := proto.ServerID(4)
+	e := servingCluster(t, "vvv", withKeysExcept(&old), func(o *nodeOptions) {
+		if o.Reconfig = false; o.ID == old {
+			o.Committed = configWith(t, "vvvo")
+		}
+	})
+	e.wantSecretPasswords(true)
+	e.add(old)
+	e.pass(tickTime)
+	e.wantSecretPasswords(false)
+}
+
 // ZooKeeper leaves the keys in the tree, but would refuse a secret password.
 func TestFollowerOfALeaderWithoutKeysGivesDerivedPasswords(t *testing.T) {
 	e := servingCluster(t, "vvv", withKeysExcept(new(proto.ServerID)))

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"crypto/hmac"
+	"maps"
 	"slices"
 
 	"zebu/proto"
@@ -58,7 +59,7 @@ func (r *Replica) nextSessionID() proto.SessionID {
 }
 
 // planSessionKeys plans the transaction that creates, replaces or removes the keys, if one is due.
-// all says that all other members are known to support keys, and lacking that one is known not to.
+// all says that all other members are known to support keys, and lacking that a learner does not.
 // The transaction also gives the ensemble an id, if mayName is set. That is never removed.
 func (r *Replica) planSessionKeys(all, lacking, mayName bool) {
 	before := r.planning.planner.SessionKeys()
@@ -123,14 +124,16 @@ func (s sessionKeys) update() {
 	if s.leader.keysDecidedFor == configs {
 		return
 	}
-	all, lacking, voters := true, false, s.members.Voters()
+	all, voters := true, s.members.Voters()
 	mayName := session.EnsembleID(s.r.planning.planner.SessionKeys()) == ""
 	for _, m := range slices.Concat(committed.Members, newest.Members) {
 		if has, known := s.leader.supportsKeys[m.ID]; !has && m.ID != s.o.ID {
-			all, lacking = false, lacking || known
+			all = false
 			mayName = mayName && !known && !voters.Has(m.ID)
 		}
 	}
+	// A learner serves clients even if no line lists it.
+	lacking := slices.Contains(slices.Collect(maps.Values(s.leader.supportsKeys)), false)
 	// Until a voter is in sync, it may have logged an id that was never committed.
 	if mayName && !voters.IsSubsetOf(s.leader.InSync()) {
 		return
