@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"io"
 	"path/filepath"
 
@@ -46,4 +47,18 @@ func isFirstSnapshot(fsys vfs.FS, path string) bool {
 	var h proto.FileHeader
 	h.Decode(new(proto.NewDecoder(head)))
 	return err == nil && h.DBID == firstSnapshotID
+}
+
+// RecordLostLogs makes [Store.Restore] refuse the snapshots in DataDir until there are logs again,
+// or a leader's state has replaced them. It leaves LogDir alone.
+func RecordLostLogs(opt Options) error {
+	opt.LogDir = opt.DataDir
+	s, err := Open(opt)
+	if err != nil {
+		return err
+	}
+	if err = s.checkEpochs(); err == nil { // this removes the mark if ZooKeeper has run since
+		err = s.log.mark.RecordUnsynced()
+	}
+	return errors.Join(err, s.Close())
 }

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"zebu/conf"
 	"zebu/internal/sys/vfs"
+	"zebu/proto"
 	"zebu/storage"
 	"zebu/storage/filenames"
 	"zebu/storage/voting"
@@ -15,7 +17,7 @@ import (
 // OpenForStart opens the store of a starting server. It refuses directories that the configuration
 // would continue without some acknowledged writes.
 func OpenForStart(cfg *conf.Config, opt storage.Options, disk vfs.FS) (*storage.Store, error) {
-	if err := checkLogVolume(cfg, disk); err != nil {
+	if err := checkLogVolume(cfg, opt, disk); err != nil {
 		return nil, err
 	}
 	store, err := storage.Open(opt)
@@ -47,18 +49,32 @@ func DroppedVoters(cfg *conf.Config, store *storage.Store) (string, error) {
 	return voting.OtherVoters(store)
 }
 
-// checkLogVolume refuses snapshots that ZooKeeper may have continued, if their log directory does
-// not exist. It must run before the store creates that.
-func checkLogVolume(cfg *conf.Config, disk vfs.FS) error {
-	if cfg.DataLogDir == "" {
+// checkLogVolume handles snapshots that ZooKeeper may have continued, if their log directory does
+// not exist. A member with other voters will resync, and any other server is refused. It must run
+// before the store creates that directory, whose absence is the only evidence.
+func checkLogVolume(cfg *conf.Config, opt storage.Options, disk vfs.FS) error {
+	switch {
+	case !lacksLogVolume(cfg, disk):
 		return nil
+	case hasOtherVoters(cfg):
+		return storage.RecordLostLogs(opt)
 	}
-	logs := filenames.Dir(cfg.DataLogDir)
-	if _, err := disk.ReadDir(logs); !errors.Is(err, fs.ErrNotExist) ||
-		!storage.MayHideLostLogs(disk, filenames.Dir(cfg.DataDir)) {
-		return nil
-	}
-	return fmt.Errorf("dataDir has snapshots, but %s does not exist, so later writes would be "+
-		"missing. Mount the volume of dataLogDir. If there are no logs, create that directory for "+
-		"the server's user", logs)
+	return errors.New(logVolumeProblem(cfg) + ". If there are no logs, create that directory " +
+		"for the server's user")
+}
+
+func lacksLogVolume(cfg *conf.Config, disk vfs.FS) bool {
+	_, err := disk.ReadDir(filenames.Dir(cfg.DataLogDir))
+	return cfg.DataLogDir != "" && errors.Is(err, fs.ErrNotExist) &&
+		storage.MayHideLostLogs(disk, filenames.Dir(cfg.DataDir))
+}
+
+func logVolumeProblem(cfg *conf.Config) string {
+	return fmt.Sprintf("dataDir has snapshots, but %s does not exist, so later writes would be "+
+		"missing. Mount the volume of dataLogDir", filenames.Dir(cfg.DataLogDir))
+}
+
+func hasOtherVoters(cfg *conf.Config) bool {
+	isOther := func(id proto.ServerID) bool { return id != cfg.Quorum.ServerID }
+	return cfg.Distributed() && slices.ContainsFunc(cfg.Quorum.Config.Voters().IDs(), isOther)
 }

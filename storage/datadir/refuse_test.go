@@ -12,9 +12,12 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/sys/vfs"
+	"zebu/proto"
 	"zebu/quorum"
 	"zebu/replica"
+	"zebu/storage"
 	"zebu/storage/filenames"
+	"zebu/storage/historyend"
 	"zebu/storage/voting"
 	"zebu/test/harness/must"
 )
@@ -45,6 +48,68 @@ func TestSnapshotsNeedTheirLogVolume(t *testing.T) {
 	assert.ErrorContains(t, err, "Mount the volume")
 	require.NoError(t, os.Mkdir(filenames.Dir(cfg.DataLogDir), 0o700))
 	assert.NoError(t, startError(cfg))
+}
+
+// withoutLogVolume returns server 1 of these lines, with only the files of ZooKeeper's dataDir.
+func withoutLogVolume(t *testing.T, lines string) *conf.Config {
+	cfg := standaloneIn(t)
+	cfg.Quorum.ServerID, cfg.Quorum.Standalone = 1, false
+	cfg.Quorum.Config = *must.Get(quorum.ParseConfig(lines))(t)
+	store := must.Get(storage.Open(storage.DefaultOptions(cfg.DataDir)))(t)
+	must.Get(store.WriteSnapshot(replica.New(replica.Options{}).Image()))(t)
+	require.NoError(t, store.Close())
+	return cfg
+}
+
+// startDamage returns why a member that starts does not vote, or "".
+func startDamage(t *testing.T, cfg *conf.Config) string {
+	store := must.Get(OpenForStart(cfg, StorageOptions(cfg, zap.NewNop()), vfs.OS))(t)
+	defer store.Close()
+	r := must.Get(History(cfg, store, nil).Recover(replica.Clock{}))(t)
+	assert.Equal(t, r.Damage != "", r.Disk.Lost)
+	return r.Damage
+}
+
+const twoVoters = "server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4"
+
+func TestMemberWithoutLogVolumeAbstainsUntilItHasLogs(t *testing.T) {
+	for name, files := range map[string]map[string][]byte{
+		"ZooKeeper": {"acceptedEpoch": []byte("2"), "currentEpoch": []byte("2")},
+		"a stopped zebu": {
+			"acceptedEpoch":          []byte("2"),
+			filenames.HistoryEndCopy: historyend.Mark{State: historyend.Closed}.Append(nil),
+		},
+		"ZooKeeper after zebu": {
+			"acceptedEpoch": []byte("2"), "copy.acceptedEpoch.1": nil,
+			"currentEpoch": []byte("2"), "copy.currentEpoch.1": nil,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := withoutLogVolume(t, twoVoters)
+			for name, content := range files {
+				require.NoError(t, os.WriteFile(filepath.Join(filenames.Dir(cfg.DataDir), name), content, 0o600))
+			}
+			for range 3 { // the first start creates the directory
+				assert.Regexp(t, "does not vote.*(?i:mount)", must.Get(Check(cfg))(t))
+				assert.Contains(t, startDamage(t, cfg), "mount it")
+			}
+
+			cfg.DataLogDir = t.TempDir()
+			volume := must.Get(storage.Open(storage.DefaultOptions(cfg.DataLogDir)))(t)
+			must.Get(volume.Restore(replica.New(replica.Options{}).Loader(), nil))(t)
+			hdr := proto.TxnHeader{ClientID: 1, Zxid: proto.MakeZxid(2, 1), Type: proto.OpCreateSession}
+			var b storage.Batch
+			b.Add(hdr.Zxid, proto.AppendInt32(hdr.Append(nil), 1000))
+			require.NoError(t, errors.Join(volume.Log().Append(&b), volume.Close()))
+			assert.Empty(t, startDamage(t, cfg), "after the volume is mounted")
+		})
+	}
+}
+
+func TestSoleVoterNeedsItsLogVolume(t *testing.T) {
+	for _, lines := range []string{"server.1=127.0.0.1:1:2", twoVoters + ":observer"} {
+		assert.ErrorContains(t, startError(withoutLogVolume(t, lines)), "Mount the volume")
+	}
 }
 
 func TestStandaloneServerRefusesAMembersData(t *testing.T) {

@@ -111,7 +111,7 @@ func (r *Recorder) Set(z proto.Zxid, hasLogs bool) error {
 		return r.Remove()
 	case r.NoSync:
 		// A copy from the time with syncs must not stay, because a power cut can undo its writes.
-		if r.recordUnsynced() != nil {
+		if r.RecordUnsynced() != nil {
 			return r.Remove()
 		}
 		err = remove(r.FS, r.endPath())
@@ -156,8 +156,8 @@ func (r *Recorder) createEnd(z proto.Zxid) error {
 	return nil
 }
 
-// recordUnsynced records that there are logs, for forceSync=no.
-func (r *Recorder) recordUnsynced() error {
+// RecordUnsynced records only that there are logs: with forceSync=no, or if their end is unknown.
+func (r *Recorder) RecordUnsynced() error {
 	if r.copy.current().State == Unsynced {
 		return nil
 	}
@@ -185,7 +185,7 @@ func (r *Recorder) Logged(z proto.Zxid, beginsLog bool) error {
 	}
 	switch {
 	case r.NoSync:
-		r.warn(r.recordUnsynced())
+		r.warn(r.RecordUnsynced())
 	case r.copy.current().State == Open:
 		r.warn(r.copy.raise(z, true))
 	default: // no power cut may leave a copy which says that no log is open

@@ -16,7 +16,8 @@
 //     is written before the first acknowledgement of each log, and it says when no log is open. So
 //     without historyEnd, a history that reaches the copy is complete if no log was open, or if its
 //     last log still has its end.
-//  4. Without both files, nothing shows a loss. Such a directory is new, or ZooKeeper's.
+//  4. Without both files, nothing shows a loss. Such a directory is new, or ZooKeeper's. If a
+//     member finds no directory for its logs, it first records in the copy that there were some.
 //
 // In all other cases writes may be lost, and only the operator can accept that. The verdict is not
 // stored: nothing changes the evidence until a leader's state replaces it, so the next start either
@@ -47,7 +48,7 @@ const (
 	Damaged        // the file exists, but has no valid contents
 	Open           // the history was durable up to the zxid, and may have gone on
 	Closed         // the history ended at the zxid, and no log was open
-	Unsynced       // there were logs, which were written with forceSync=no
+	Unsynced       // there were logs, with an unknown end, as with forceSync=no
 )
 
 // Mark is the content of one file.
