@@ -66,7 +66,8 @@ type recoverer struct {
 //     Then it syncs them, makes CURRENT name them, and removes key spaces that are not needed. A
 //     member whose keys are unusable, or whose history is damaged, leaves its key spaces alone.
 //  5. A member reads which voters have written its history. A standalone server records that it
-//     writes the history, and its replica begins to lead.
+//     writes the history, and its replica begins to lead. A member that has found a standalone
+//     server's history of only sessions sets that aside, and begins again with step 1.
 //  6. It writes a snapshot if there is none yet, or if step 5 has removed ephemeral nodes of
 //     unknown sessions. A member writes none while its history is lost or etcd transactions wait.
 //
@@ -128,6 +129,11 @@ func (r *recoverer) run() error {
 	r.h.damage, r.h.lacksOnlyKeys = r.Damage, r.BadKeys != nil && !r.Disk.Lost
 	if err := r.recoverVoting(); err != nil {
 		return err
+	}
+	if isTrial, err := r.isTrial(); err != nil {
+		return err
+	} else if isTrial {
+		return r.setTrialAside()
 	}
 	rep := r.Replica
 	if !r.h.Member {
