@@ -10,23 +10,28 @@ import (
 
 // MatchesHost reports whether a certificate is for one of these hosts, which are DNS names and IP
 // addresses. The rules are those of ZooKeeper, without reverse lookups: an address must be among
-// the addresses in the certificate, and a name among its DNS names. The common name counts only if
-// there are neither. One asterisk in a DNS name stands for any text without a dot.
+// the addresses in the certificate, and a name among its DNS names. The common name counts as a
+// name if there is no DNS name, and as an address if there are neither. One asterisk in a DNS
+// name stands for any text without a dot.
 func MatchesHost(cert *x509.Certificate, hosts []string) bool {
-	names, common := cert.DNSNames, ""
-	if len(cert.DNSNames)+len(cert.IPAddresses) == 0 && cert.Subject.CommonName != "" {
-		common = cert.Subject.CommonName
-		names = []string{common}
-	}
+	names, hasOnlyCommon := hostNames(cert), len(cert.DNSNames)+len(cert.IPAddresses) == 0
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 		if addr, err := netip.ParseAddr(host); err == nil {
-			return hasAddr(cert, addr) || host == common
+			return hasAddr(cert, addr) || (hasOnlyCommon && host == cert.Subject.CommonName)
 		}
 		host = strings.TrimSuffix(host, ".")
 		fits := func(name string) bool { return matches(host, name) }
 		return host != "" && slices.ContainsFunc(names, fits)
 	})
+}
+
+// hostNames returns the DNS names of a certificate, or else its common name.
+func hostNames(cert *x509.Certificate) []string {
+	if len(cert.DNSNames) == 0 && cert.Subject.CommonName != "" {
+		return []string{cert.Subject.CommonName}
+	}
+	return cert.DNSNames
 }
 
 // matches compares a host name with a name in a certificate.
@@ -80,17 +85,14 @@ func (s *Source) IsOwn(cert *x509.Certificate) bool {
 
 // namesOf returns the names in a certificate for messages.
 func namesOf(cert *x509.Certificate) string {
-	list := escapeAll(cert.DNSNames)
+	list := escapeAll(hostNames(cert))
 	for _, a := range addrs(cert) {
 		list = append(list, a.String())
 	}
-	switch {
-	case len(list) > 0:
-		return strings.Join(shorten(list), ", ")
-	case cert.Subject.CommonName != "":
-		return escapeAll([]string{cert.Subject.CommonName})[0]
+	if len(list) == 0 {
+		return "no host"
 	}
-	return "no host"
+	return strings.Join(shorten(list), ", ")
 }
 
 // checkAddr returns an error if a client's certificate does not fit its address. It looks up the

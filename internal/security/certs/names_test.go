@@ -29,7 +29,11 @@ func TestMatchesHost(t *testing.T) {
 		{"zk1", nil, "zk2", false},
 		{"10.0.0.1", nil, "10.0.0.1", true},
 		{"zk1", []string{"zk2"}, "zk1", false},
-		{"zk1", []string{"10.0.0.1"}, "zk1", false},
+		{"zk1", []string{"10.0.0.1"}, "zk1", true},
+		{"zk1", []string{"10.0.0.1"}, "10.0.0.1", true},
+		{"zk1", []string{"10.0.0.1"}, "zk2", false},
+		{"zk1", []string{"10.0.0.1", "zk2"}, "zk1", false},
+		{"10.0.0.1", []string{"10.0.0.2"}, "10.0.0.1", false},
 		{"10.0.0.1", []string{"zk1"}, "10.0.0.1", false},
 		{"", []string{"*.example"}, "zk1.example", true},
 		{"", []string{"*.example"}, "a.zk1.example", false},
@@ -58,4 +62,7 @@ func TestCheckNames(t *testing.T) {
 	want := describeCert(cert) + " is for zk-2.example, 10.1.0.2; expected zk2 or 10.1.0.3"
 	assert.EqualError(t, err, want)
 	assert.NoError(t, CheckNames(cert, []string{"zk2", "10.1.0.2"}))
+
+	cert = certstest.Issue(t, nil, ca.Request{Name: "zk1", Hosts: []string{"10.1.0.2"}}).Cert
+	assert.ErrorContains(t, CheckNames(cert, []string{"zk2"}), "is for zk1, 10.1.0.2; expected")
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -192,7 +193,7 @@ func TestJavaKeyStores(t *testing.T) {
 }
 
 // TestHostNames compares the rules for names in certificates with those of ZooKeeper without
-// fips-mode.
+// fips-mode. With it, the JDK's rules apply, which ignore addresses when they check a name.
 func TestHostNames(t *testing.T) {
 	t.Parallel()
 	classPath := peertest.Apache39(t).ClassPath()
@@ -207,7 +208,11 @@ func TestHostNames(t *testing.T) {
 		} {
 			cert := certstest.Issue(t, nil, r).Cert
 			for _, host := range hosts {
-				want, err := java.Do(fmt.Sprintf("%s %x", host, cert.Raw))
+				asked := cert
+				if len(cert.IPAddresses) > 0 && net.ParseIP(host) == nil {
+					asked = certstest.Issue(t, nil, ca.Request{Name: r.Name}).Cert
+				}
+				want, err := java.Do(fmt.Sprintf("%s %x", host, asked.Raw))
 				require.NoError(t, err)
 				if name == "*" && host == "::1" {
 					want = "false" // ZooKeeper accepts CN=* for every IPv6 address
