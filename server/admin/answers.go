@@ -9,6 +9,7 @@ import (
 
 	"zebu/internal/monitor/status"
 	"zebu/proto"
+	"zebu/server/httpaccess"
 )
 
 // This file contains the commands that only report something or reset counters. The names and the
@@ -211,9 +212,13 @@ func serverStats(c *commands, _ *request) reply {
 	return reply{data: append(data, field{"node_count", s.NodeCount})}
 }
 
+// stats is the health check of ZooKeeper's guide, so it refuses nobody. It omits the connections
+// for a caller who may not see them: an empty list would mean that there are no clients.
 func stats(c *commands, r *request) reply {
 	out := serverStats(c, r)
-	out.data = append(out.data, connectionFields(c.Report.Conns(), true)...)
+	if c.Guard.Admit(r.Context(), httpaccess.Diagnostics, r.visit) == nil {
+		out.data = append(out.data, connectionFields(c.Report.Conns(), true)...)
+	}
 	return out
 }
 

@@ -143,7 +143,7 @@ var table = []*command{
 		need:    httpaccess.Diagnostics,
 		run:     statReset,
 	},
-	{names: []string{"stats", "stat"}, need: httpaccess.Diagnostics, run: stats},
+	{names: []string{"stats", "stat"}, need: open, run: stats},
 	{
 		names:          []string{"system_properties", "sysp"},
 		noServingCheck: true,

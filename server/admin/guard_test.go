@@ -125,11 +125,11 @@ var guardedRoutes = map[string]string{
 	"shed":     "POST /commands/shed",
 	"pprof":    "GET /debug/pprof/cmdline",
 	"list":     "POST /console/api/znode/list",
-	"stat":     "GET /commands/stat",
+	"cons":     "GET /commands/cons",
 }
 
 const (
-	adminRoutes = "snapshot restore backup position level pprof stat"
+	adminRoutes = "snapshot restore backup position level pprof cons"
 	allRoutes   = adminRoutes + " list"
 )
 
@@ -193,6 +193,14 @@ func (g *guarded) want(v visitor, refused, text string) {
 	for _, command := range []string{"ruok", "mntr", "srvr", "zabstate"} {
 		w := g.ask(v, "GET /commands/"+command, nil)
 		assert.Equal(g.t, http.StatusOK, w.Code, "%s for %+v", command, v)
+	}
+	// stat is a health check too. It lists the clients for those who may use cons.
+	w := g.ask(v, "GET /commands/stat", nil)
+	assert.Equal(g.t, http.StatusOK, w.Code, "stat for %+v", v)
+	assert.Contains(g.t, w.Body.String(), "server_state")
+	for _, field := range []string{`"connections"`, `"secure_connections"`} {
+		isShown := strings.Contains(w.Body.String(), field)
+		assert.Equal(g.t, !strings.Contains(refused, "cons"), isShown, "%s for %+v", field, v)
 	}
 }
 
