@@ -43,10 +43,14 @@ func (s *Server) isPublic(path string) bool {
 }
 
 // hidesNamespaces reports whether a client needs credentials or a certificate to list the top-level
-// znodes. Metrics, which are open to anyone, then omit their names.
+// znodes. Metrics, which are open to anyone, then omit their names. A plain port on loopback, as
+// for probes, does not spare other hosts the certificate.
 func (s *Server) hidesNamespaces() bool {
 	plain, secure := s.clients.Addrs()
-	isOpen := plain != nil || (secure != nil &&
-		!httpaccess.ClientPort(s.env.Config, httpaccess.AddrOf(secure), true).NeedsCertificate)
+	isOpen := plain != nil
+	if secure != nil && (plain == nil || httpaccess.AddrOf(plain).IsLoopback()) {
+		port := httpaccess.ClientPort(s.env.Config, httpaccess.AddrOf(secure), true)
+		isOpen = !port.NeedsCertificate
+	}
 	return !isOpen || !s.isPublic("/")
 }

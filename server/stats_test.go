@@ -69,12 +69,21 @@ func TestNamespacesAreHiddenIfClientsMustAuthenticate(t *testing.T) {
 func TestNamespacesAreHiddenIfClientsNeedACertificate(t *testing.T) {
 	root := certstest.Authority(t, "root")
 	store := certs.Store{Location: certstest.Dir(t, certstest.Server(t, root, "zk"), root)}
-	for _, auth := range []certs.ClientAuth{certs.Want, certs.Need} {
+	for _, c := range []struct {
+		auth   certs.ClientAuth
+		plain  conf.HostPort
+		hidden bool
+	}{
+		{certs.Want, conf.HostPort{}, false},
+		{certs.Need, conf.HostPort{}, true},
+		{certs.Need, conf.Address("127.0.0.1", 0), true},
+		{certs.Need, conf.Address("0.0.0.0", 0), false},
+	} {
 		cfg := zktest.Config(t)
-		cfg.Client.Addr, cfg.Client.SecureAddr = cfg.Client.SecureAddr, cfg.Client.Addr
-		cfg.SSL.KeyStore, cfg.SSL.TrustStore, cfg.SSL.ClientAuth = store, store, auth
+		cfg.Client.Addr, cfg.Client.SecureAddr = c.plain, cfg.Client.Addr
+		cfg.SSL.KeyStore, cfg.SSL.TrustStore, cfg.SSL.ClientAuth = store, store, c.auth
 		s, _ := startServer(t, cfg)
-		assert.Equal(t, auth == certs.Need, s.env.Metrics.Registry.HidesNamespaces())
+		assert.Equal(t, c.hidden, s.env.Metrics.Registry.HidesNamespaces(), "%+v", c)
 	}
 }
 
