@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -72,8 +73,9 @@ networkPolicy: {extraMembers: [{ipBlock: {cidr: 127.0.0.7/32}}]}`)
 	assert.NotContains(t, text, "kind: NetworkPolicy")
 }
 
-// fakeAPIServer has these NetworkPolicies, and no other objects. It returns a kubeconfig.
-func fakeAPIServer(t *testing.T, policies string, hasCilium bool) string {
+// fakeAPIServer has these NetworkPolicies, and no other objects. It returns a kubeconfig. If
+// otherKind is set, such as cilium.io/v1/CiliumNetworkPolicy, the policies are of that kind.
+func fakeAPIServer(t *testing.T, policies, otherKind string) string {
 	kinds := map[string][]string{
 		"v1":                   {"ConfigMap", "Pod", "Secret", "Service"},
 		"apps/v1":              {"StatefulSet"},
@@ -81,21 +83,30 @@ func fakeAPIServer(t *testing.T, policies string, hasCilium bool) string {
 		"policy/v1":            {"PodDisruptionBudget"},
 		"networking.k8s.io/v1": {"NetworkPolicy"},
 	}
-	if hasCilium {
-		kinds["cilium.io/v1"] = []string{"CiliumNetworkPolicy"}
+	if otherKind != "" {
+		kinds[path.Dir(otherKind)] = []string{path.Base(otherKind)}
 	}
 	responses := map[string]string{
 		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
 		"/api":     `{"versions": ["v1"]}`,
-		"/apis/networking.k8s.io/v1/namespaces/default/networkpolicies": `{"kind": "NetworkPolicyList",
-			"apiVersion": "networking.k8s.io/v1", "items": [` + policies + `]}`,
 	}
 	var groups []string
 	for version, names := range kinds {
 		var resources []string
 		for _, kind := range names {
 			plural := strings.Replace(strings.ToLower(kind)+"s", "cys", "cies", 1)
-			resources = append(resources, fmt.Sprintf(`{"name": %q, "kind": %q, "namespaced": true}`, plural, kind))
+			isNamespaced := !strings.Contains(kind, "Cluster") && !strings.Contains(kind, "Global")
+			resources = append(resources, fmt.Sprintf(`{"name": %q, "kind": %q, "namespaced": %t}`,
+				plural, kind, isNamespaced))
+			items, scope := "", ""
+			if version+"/"+kind == cmp.Or(otherKind, "networking.k8s.io/v1/NetworkPolicy") {
+				items = policies
+			}
+			if isNamespaced {
+				scope = "/namespaces/default"
+			}
+			responses["/apis/"+version+scope+"/"+plural] = fmt.Sprintf(
+				`{"kind": "%sList", "apiVersion": %q, "items": [%s]}`, kind, version, items)
 		}
 		route := "/api/v1"
 		if version != "v1" {
@@ -132,6 +143,8 @@ func TestChartKeepsOperatorsPolicies(t *testing.T) {
 	}
 	selecting := func(selector string) string { return policy("own", `"podSelector": {`+selector+`}`) }
 	const noCluster, asks = "-", "networkPolicy.otherPorts"
+	const offers = "--api-versions="
+	const cilium = offers + "cilium.io/v1/CiliumNetworkPolicy"
 	const otherApps = `"matchExpressions": [{"key": "app.kubernetes.io/name", "operator": "NotIn", "values": ["zebu"]}]`
 	for name, c := range map[string]struct{ policies, flags, want string }{
 		"installation":              {noCluster, "", "open"},
@@ -140,7 +153,15 @@ func TestChartKeepsOperatorsPolicies(t *testing.T) {
 		"with a value":              {noCluster, "--is-upgrade --set=networkPolicy.otherPorts=closed", "closed"},
 		"no policies":               {"", "--is-upgrade", "open"},
 		"no permission":             {"forbidden", "--is-upgrade", asks},
-		"Cilium":                    {"", "--is-upgrade", asks},
+		"Cilium":                    {selecting(""), "--is-upgrade " + cilium, asks},
+		"installation with Cilium":  {selecting(""), cilium, asks},
+		"Cilium without policies":   {"", cilium, "open"},
+		"Cilium without permission": {"forbidden", cilium, asks},
+		"Cilium without a cluster":  {noCluster, cilium, asks},
+		"Cilium with a value":       {selecting(""), "--set=networkPolicy.otherPorts=closed " + cilium, "closed"},
+		"Cilium for the cluster":    {selecting(""), offers + "cilium.io/v1/CiliumClusterwideNetworkPolicy", asks},
+		"Calico":                    {selecting(""), offers + "crd.projectcalico.org/v1/NetworkPolicy", asks},
+		"Calico for the cluster":    {selecting(""), offers + "projectcalico.org/v1/GlobalNetworkPolicy", asks},
 		"all pods":                  {selecting(""), "--is-upgrade", "closed"},
 		"these pods":                {selecting(`"matchLabels": {"app.kubernetes.io/instance": "r"}`), "--is-upgrade", "closed"},
 		"other pods":                {selecting(otherApps), "--is-upgrade", "open"},
@@ -152,8 +173,9 @@ func TestChartKeepsOperatorsPolicies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			args := append([]string{"template", "r", source + "/dist/helm/zebu"}, strings.Fields(c.flags)...)
 			if c.policies != noCluster {
+				_, otherKind, _ := strings.Cut(c.flags, offers)
 				args = append(args, "--dry-run=server", "--disable-openapi-validation",
-					"--kubeconfig="+fakeAPIServer(t, c.policies, name == "Cilium"))
+					"--kubeconfig="+fakeAPIServer(t, c.policies, otherKind))
 			}
 			cmd := exec.Command("helm", args...)
 			cmd.Env = append(cmd.Environ(), "KUBECACHEDIR="+t.TempDir())
@@ -171,5 +193,23 @@ func TestChartKeepsOperatorsPolicies(t *testing.T) {
 			assert.Equal(t, c.want == "open", isOpen(rules, 2181))
 			assert.False(t, isOpen(rules, 2888))
 		})
+	}
+}
+
+func TestChartNotesWarnOfOpenPorts(t *testing.T) {
+	needInstalled(t, "helm")
+	for value, warns := range map[string]bool{
+		"enabled=true":      true,
+		"otherPorts=open":   true,
+		"otherPorts=closed": false,
+		"enabled=false":     false,
+	} {
+		cmd := exec.Command("helm", "install", "r", source+"/dist/helm/zebu", "--dry-run=client",
+			"--set=networkPolicy."+value, "--kubeconfig="+fakeAPIServer(t, "", ""))
+		cmd.Env = append(cmd.Environ(), "KUBECACHEDIR="+t.TempDir())
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, string(out))
+		_, notes, _ := strings.Cut(string(out), "\nNOTES:")
+		assert.Equal(t, warns, strings.Contains(notes, "networkPolicy.otherPorts=closed"), value)
 	}
 }

@@ -8,7 +8,7 @@ add up: "open" would override the operator's policies, and without one, "closed"
 */}}
 {{- define "zebu.otherPorts" -}}
 {{- $lookup := "zebu: if forbidden, set networkPolicy.otherPorts or networkPolicy.enabled=false" }}
-{{- $list := include $lookup . | fromJson }}
+{{- $list := include $lookup (list . "networking.k8s.io/v1/NetworkPolicy") | fromJson }}
 {{- $own := dict }}
 {{- $selectors := list }}
 {{- range get $list "items" | default list }}
@@ -23,8 +23,7 @@ add up: "open" would override the operator's policies, and without one, "closed"
 {{- if $selectors }}{{ $selected = include "zebu.selectedPods" (list . $selectors) }}{{ end }}
 {{- /* To "helm template", everything is an installation. Its users then disable bootstrap. */}}
 {{- $isUpgrade := or .Release.IsUpgrade (and (not $list) (not .Values.bootstrap)) }}
-{{- $otherKinds := "/(Cilium|Global|BaselineAdmin|Cluster)NetworkPolicy\\b" }}
-{{- $otherKind := regexFind $otherKinds (join " " .Capabilities.APIVersions) | trimPrefix "/" }}
+{{- $otherKinds := "/(Cilium|CiliumClusterwide|Global|BaselineAdmin|Cluster)?NetworkPolicy$" }}
 {{- $doubt := "" }}
 {{- if and $isUpgrade (not $list) }}
   {{- $doubt = "the chart cannot see the cluster's policies" }}
@@ -32,8 +31,15 @@ add up: "open" would override the operator's policies, and without one, "closed"
   {{- $doubt = "your policies select only some of the pods, or only their old or new labels" }}
 {{- else if and (contains "y" $selected) $isOpen }}
   {{- $doubt = "one of your policies selects the pods, but the chart's policy opens their ports" }}
-{{- else if and $isUpgrade $otherKind (not $isOpen) (not (contains "y" $selected)) }}
-  {{- $doubt = printf "the chart cannot evaluate policies of the kind %s" $otherKind }}
+{{- else if not (or $isOpen (contains "y" $selected)) }}
+  {{- range $kind := .Capabilities.APIVersions }}
+    {{- if and (regexMatch $otherKinds $kind) (not (hasPrefix "networking.k8s.io/" $kind)) }}
+      {{- $others := include $lookup (list $ $kind) | fromJson }}
+      {{- if or (not $others) (get $others "items") }}
+        {{- $doubt = printf "the chart cannot evaluate policies of the kind %s" $kind }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- with $doubt }}
   {{- $advice := "Set it to closed if your own network policies admit the clients, or else to open" }}
@@ -42,9 +48,12 @@ add up: "open" would override the operator's policies, and without one, "closed"
 {{- ternary "closed" "open" (contains "y" $selected) }}
 {{- end }}
 
-{{- /* A template cannot catch the error of a lookup, but Helm prints this name with it. */}}
+{{- /*
+The argument is a list: the context, and GROUP/VERSION/KIND. The result is an empty object without a
+cluster. A template cannot catch the error of a lookup, but Helm prints this name with it.
+*/}}
 {{- define "zebu: if forbidden, set networkPolicy.otherPorts or networkPolicy.enabled=false" -}}
-{{ lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace "" | toJson }}
+{{ lookup (dir (last .)) (base (last .)) (first .).Release.Namespace "" | toJson }}
 {{- end }}
 
 {{- /*
