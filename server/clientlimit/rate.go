@@ -87,6 +87,14 @@ func (c *Client) Admit(operations, bytes int, patience time.Duration) (time.Dura
 	return c.admit(time.Since(c.limiter.start), operations, bytes, patience)
 }
 
+// Delay counts a request that is never refused, and returns how long it should wait. The request
+// makes no later one wait for more than longest, so a flood of them leaves no lasting debt.
+func (c *Client) Delay(bytes int, longest time.Duration) time.Duration {
+	wait, _ := c.Admit(0, 0, NeverRefuse)
+	c.count(1, bytes, longest)
+	return wait
+}
+
 func (c *Client) admit(
 	now time.Duration, operations, bytes int, patience time.Duration,
 ) (wait time.Duration, ok bool) {
@@ -107,7 +115,7 @@ func (c *Client) admit(
 	}
 	ok = wait <= patience
 	if ok {
-		c.charge(now, operations, bytes)
+		c.charge(now, operations, bytes, NeverRefuse)
 	}
 	l.mu.Unlock()
 	for _, of := range longest {
@@ -133,18 +141,22 @@ func (r *rate) index() (i int) {
 }
 
 // Replied counts the bytes of a reply. c may be nil.
-func (c *Client) Replied(bytes int) {
+func (c *Client) Replied(bytes int) { c.count(0, bytes, NeverRefuse) }
+
+// count is charge for a caller without the limiter's lock.
+func (c *Client) count(operations, bytes int, maxDebt time.Duration) {
 	if !c.IsCurrent() || len(c.accounts) == 0 {
 		return
 	}
 	now := time.Since(c.limiter.start)
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
-	c.charge(now, 0, bytes)
+	c.charge(now, operations, bytes, maxDebt)
 }
 
-// charge adds to the client's accounts. The caller holds the limiter's lock.
-func (c *Client) charge(now time.Duration, operations, bytes int) {
+// charge adds to the client's accounts, but raises no wait above maxDebt. The caller holds the
+// limiter's lock.
+func (c *Client) charge(now time.Duration, operations, bytes int, maxDebt time.Duration) {
 	l := c.limiter
 	for _, a := range c.accounts {
 		amount := operations
@@ -158,7 +170,9 @@ func (c *Client) charge(now time.Duration, operations, bytes int) {
 		if !known && len(l.paidUntil) >= maxAccounts {
 			l.evict()
 		}
-		paid = max(paid, now) + time.Duration(amount)*time.Second/time.Duration(a.Max)
+		cost := time.Duration(amount) * time.Second / time.Duration(a.Max)
+		debt := max(paid, now) + cost - now - burst
+		paid = max(paid, now+burst+min(debt, maxDebt))
 		if a.Warn { // nothing slows the client, so the warnings would go on long after a flood
 			paid = min(paid, now+burst+MaxDelay)
 		}

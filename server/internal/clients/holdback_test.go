@@ -282,7 +282,7 @@ func TestWhichKindsCountForARate(t *testing.T) {
 				switch {
 				case a.is(zktest.Pings, zktest.EndsSession, zktest.LogsIn):
 					a.send(a.Frame())
-				case owed == short || a.is(zktest.Restores):
+				case owed == short || a.is(zktest.Restores) || a.Op == proto.OpDelete:
 					a.sendWithoutEffect()
 					a.want("during the delay")
 					a.r.pass(1000)

@@ -23,8 +23,8 @@ type connLimits struct {
 	watchRoom int
 }
 
-// requestOverhead is the size of a request's length and header.
-const requestOverhead = 12
+// The sizes of the length and header of a request and of a reply.
+const requestOverhead, replyOverhead = 12, 20
 
 // applyLimits lets a request wait for its turn, or sets its field Refuse.
 func (c *conn) applyLimits(req *replica.Request, reads *directReads) error {
@@ -76,11 +76,15 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 	if c.isUnresponsive() {
 		longest = 0 // see probe.go
 	}
-	patience := longest
-	if restoresWatches(req.Op) {
-		patience = clientlimit.NeverRefuse
+	size, wait, ok := requestOverhead+len(req.Body), time.Duration(0), true
+	switch {
+	case req.Op == proto.OpDelete: // it may release a lock, and clients do not retry a refusal
+		wait = rates.Delay(size, longest)
+	case restoresWatches(req.Op):
+		wait, ok = rates.Admit(operations, size, clientlimit.NeverRefuse)
+	default:
+		wait, ok = rates.Admit(operations, size, longest)
 	}
-	wait, ok := rates.Admit(operations, requestOverhead+len(req.Body), patience)
 	if !ok {
 		req.Refuse, wait = clientlimit.ErrRate, rates.RefusalDelay()
 	}
@@ -154,9 +158,10 @@ func (c *conn) limitWatches(req *replica.Request, n int, reads *directReads) err
 	return nil
 }
 
-// countReply counts a reply towards the client's rates.
-func (c *conn) countReply(op proto.OpCode, size int) {
-	if op != proto.OpPing {
+// countReply counts a reply towards the client's rates. A bare header is free, because pings,
+// deletes and refusals must add no debt.
+func (c *conn) countReply(size int) {
+	if size > replyOverhead {
 		c.limits.rates.Load().Replied(size)
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"zebu/conf"
@@ -43,6 +45,59 @@ func TestRestoredWatchesAreDelayedButNeverRefused(t *testing.T) {
 			})
 		}
 	}
+}
+
+func deleteFrame(xid int32, path string) []byte {
+	return zktest.Request(xid, proto.OpDelete, &proto.PathVersion{Path: path, Version: -1})
+}
+
+func TestDeleteIsDelayedButNeverRefused(t *testing.T) {
+	for timeout, longest := range map[proto.Millis]proto.Millis{8000: 1000, 2000: 500} {
+		withRig(t, tenASecond, func(r *rig) {
+			c := r.dial().open(timeout)
+			c.send(createFrame(1, "/lock"))
+			c.take()
+			c.owe(5000)
+			c.send(deleteFrame(2, "/lock"))
+			r.pass(longest - 1)
+			c.want("before the longest delay")
+			r.pass(1)
+			c.want("after it", "2 OK")
+			assert.Contains(r.t, r.onlyEvent(journal.Limit).Text, "was delayed")
+			c.send(getFrame(3, "/"))
+			c.want("the earlier debt remains", "3 APIERROR")
+		})
+	}
+}
+
+func TestDeletesAddDebtOnlyUpToTheLongestDelay(t *testing.T) {
+	withRig(t, func(c *conf.Config) { c.ClientLimits.AddressBytes.Max = 100 }, func(r *rig) {
+		for range 5 {
+			r.connect().send(deleteFrame(1, "/"+strings.Repeat("x", 500)))
+		}
+		c := r.connect()
+		c.send(getFrame(1, "/"))
+		r.pass(999)
+		c.want("before the longest delay")
+		r.pass(1)
+		c.want("after it", "1 OK")
+	})
+}
+
+// Otherwise clients that retry could keep each other above a rate for ever.
+func TestRefusalsAddNoDebt(t *testing.T) {
+	withRig(t, func(c *conf.Config) { c.ClientLimits.AddressBytes.Max = 100 }, func(r *rig) {
+		c := r.connect()
+		c.send(setFrame(1, "/", 300))
+		c.take()
+		for range 50 {
+			c.send(getFrame(2, "/"))
+			c.want("over the limit", "2 APIERROR")
+		}
+		r.pass(4000)
+		c.send(getFrame(3, "/"))
+		c.want("once the write is paid for", "3 OK")
+	})
 }
 
 func TestRateRefusesWhatWouldWaitTooLongForItsSession(t *testing.T) {

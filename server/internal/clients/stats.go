@@ -93,7 +93,7 @@ func newConnStats() connStats {
 // The caller holds c.mu.
 func (c *conn) record(op proto.OpCode, xid int32, z proto.Zxid, at, now proto.Millis, size int) {
 	latency := max(0, int64(now-at))
-	c.countReply(op, size)
+	c.countReply(size)
 	size -= 4 // ZooKeeper does not count the length field
 	t := time.Duration(now) * time.Millisecond
 	c.stats.reply(latency, int64(size), t)
