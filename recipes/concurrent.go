@@ -29,7 +29,7 @@ type outcome[T any] struct {
 func readAll[I, T any](
 	ctx context.Context, c *Client, items []I, read func(*zk.Conn, I) (T, error),
 ) ([]outcome[T], error) {
-	return call(ctx, c, func(conn *zk.Conn) ([]outcome[T], error) {
+	return call(ctx, c, func(*zk.Conn) ([]outcome[T], error) {
 		outcomes := make([]outcome[T], len(items))
 		isRunning := func() bool { return ctx.Err() == nil && !c.isClosed() }
 		for next, size := 0, firstReads; next < len(items) && isRunning(); {
@@ -38,8 +38,9 @@ func readAll[I, T any](
 			for end := min(next+size, len(items)); next < end; next++ {
 				o, item := &outcomes[next], items[next]
 				batch.Go(func() {
+					readItem := func(conn *zk.Conn) (T, error) { return read(conn, item) }
 					for again := true; again && isRunning(); again = transient(o.err) {
-						o.value, o.err = read(conn, item)
+						o.value, o.err = outlastRateLimit(ctx, c, readItem)
 					}
 				})
 			}

@@ -7,8 +7,9 @@
 //
 // [Connect] returns a [Client], which has one session at a time and can use any of the given
 // servers. A lost connection does not make calls fail. They wait for another server, find out
-// whether a pending change was made, and continue. Every call takes a context and returns soon
-// after the context ends. Nodes that the call has created are then deleted in the background.
+// whether a pending change was made, and continue. They also repeat requests that a rate limit has
+// refused. Every call takes a context and returns soon after the context ends. Nodes that the call
+// has created are then deleted in the background.
 //
 // When a session ends, everything that it held is lost: locks, leadership and leases. Other clients
 // may then hold them.

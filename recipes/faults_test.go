@@ -226,6 +226,7 @@ func tryCloseSession(id int64, password []byte) (gone bool, err error) {
 // eachStep runs a scenario once without faults, to count its requests. Then it runs the scenario
 // again for each request and each fault. The scenario gets a client with that fault. The scenario's
 // own checks must succeed every time. If short is set, each request gets only one of the faults.
+// One more run has a rate limit that refuses each request once.
 func eachStep(t *testing.T, short bool, scenario func(t *testing.T, c *Client, f *faults)) {
 	t.Helper()
 	noFaults := newFaults(-1, requestLost)
@@ -235,6 +236,11 @@ func eachStep(t *testing.T, short bool, scenario func(t *testing.T, c *Client, f
 	}
 	n := noFaults.requests()
 	require.NotZero(t, n, "the scenario sends nothing")
+	t.Run("refused", func(t *testing.T) {
+		t.Parallel()
+		f := newFaults(-1, requestLost)
+		scenario(t, clientWith(t, Options{Dial: refusing(f.dial, codeAPIError, 1)}), f)
+	})
 	for what := requestLost; what <= expiredAfter; what++ {
 		for at := range n {
 			if short && fault(at)%(expiredAfter+1) != what {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 )
@@ -37,7 +38,8 @@ func (c *Client) contextError(ctx context.Context) error {
 }
 
 // call runs one request and waits for the response until the context ends. The server may still
-// execute the request after that, because it cannot be cancelled.
+// execute the request after that, because it cannot be cancelled. While a rate limit refuses the
+// request, call repeats it.
 func call[T any](ctx context.Context, c *Client, f func(*zk.Conn) (T, error)) (T, error) {
 	return callWithCleanup(ctx, c, f, nil)
 }
@@ -69,7 +71,7 @@ func callWithCleanup[T any](
 		}
 		v, err := zero, zk.ErrConnectionClosed
 		if !c.isClosed() { // perhaps because the credentials were rejected
-			v, err = f(c.conn)
+			v, err = outlastRateLimit(ctx, c, f)
 		}
 		select {
 		case answer <- result{v, err}:
@@ -90,6 +92,28 @@ func callWithCleanup[T any](
 		return zero, c.contextError(ctx)
 	case <-c.connClosed:
 		return zero, c.closeErr
+	}
+}
+
+// outlastRateLimit repeats a request, with growing pauses, while the server refuses it because of
+// load. That is safe for any request, because a refused one has no effect. If ctx or the client
+// ends, it returns that error.
+func outlastRateLimit[T any](
+	ctx context.Context, c *Client, f func(*zk.Conn) (T, error),
+) (T, error) {
+	const throttledOp = "unknown error: -127" // go-zookeeper has no name for THROTTLEDOP
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		v, err := f(c.conn)
+		if err == nil || (!errors.Is(err, zk.ErrAPIError) && err.Error() != throttledOp) {
+			return v, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return v, c.contextError(ctx)
+		case <-c.done:
+			return v, c.closeErr
+		}
 	}
 }
 
