@@ -304,6 +304,29 @@ func TestFollowKeepsZnodeWithDataThatSourceOnlyImplied(t *testing.T) {
 	assert.Equal(t, []string{"/d/own=mine"}, tree(t, c, "/d"))
 }
 
+func TestFollowDeletesOnlyImpliedZnodesThatItHasCreated(t *testing.T) {
+	t.Parallel()
+	for deletes, want := range map[bool][]string{
+		false: {"/d/early=", "/d/late=", "/d/stays="},
+		true:  {"/d/stays="},
+	} {
+		src, write := startKeys(t, "/s/stays /s/early/a /s/key /s/key/new/a")
+		c, dst := startServer(t)
+		createNodes(t, c, "/d", "/d/early", "/d/late")
+		m := open(t, treecopy.Options{Delete: deletes}, "etcd://"+src+"/s", dst+"/d")
+		stop, done := follow(t, m)
+		write("/s/late/new/a")
+		wait.Until(t, "the new key", func() bool {
+			return slices.Contains(tree(t, c, "/d"), "/d/late/new/a=")
+		})
+		write("-/s/early/a -/s/late/new/a -/s/key -/s/key/new/a")
+		stop()
+		require.NoError(t, <-done)
+		assert.Equal(t, want, tree(t, c, "/d"), "with Delete: %t", deletes)
+		assert.Zero(t, m.Progress().Differences)
+	}
+}
+
 func TestDeleteRemovesCopiesBelowALeasedKey(t *testing.T) {
 	src, _ := startKeys(t, "/s/other")
 	conn := dialKeys(t, src)

@@ -184,7 +184,10 @@ func (m *Mirror) recordSourceNode(v *visit) {
 	if v.selected && isSequential(v.path) {
 		m.count.sequential.Add(1)
 	}
-	if m.known != nil && v.selected {
+	// If the source only implies a path, a node that the destination had before is not a copy.
+	_, isKnown := m.known[v.path]
+	isForeign := v.src.noKey && v.dst != nil && !isKnown && !m.o.Delete
+	if m.known != nil && v.selected && !isForeign {
 		m.known[v.path] = !v.src.noKey
 		m.acls.record(v.path, v.src.aclVersion)
 		if m.seen != nil {
