@@ -20,8 +20,8 @@ Exit codes: 0 success, 1 error, 2 invalid command line.`
 
 const setLimitHelp = `Rate-limit an address or an identity, as shown by 'zebu top', on all members
 and in both APIs. Each server enforces the rate independently. Excess requests are
-delayed, or rejected if they would wait for more than a second. The client keeps its
-session.
+delayed, or rejected if they would wait for more than a second. A single ZooKeeper
+delete is never rejected, so locks can be released. The client keeps its session.
 
 The limit survives elections and restarts, and expires automatically. It replaces
 any earlier limit for the same client. The command lists the members that do not

@@ -307,19 +307,21 @@ func TestFollowKeepsZnodeWithDataThatSourceOnlyImplied(t *testing.T) {
 func TestFollowDeletesOnlyImpliedZnodesThatItHasCreated(t *testing.T) {
 	t.Parallel()
 	for deletes, want := range map[bool][]string{
-		false: {"/d/early=", "/d/late=", "/d/stays="},
+		false: {"/d/early=", "/d/late=", "/d/stays=", "/d/used=mine"},
 		true:  {"/d/stays="},
 	} {
-		src, write := startKeys(t, "/s/stays /s/early/a /s/key /s/key/new/a")
+		src, write := startKeys(t, "/s/stays /s/early/a /s/key /s/key/new/a /s/used /s/used/a")
 		c, dst := startServer(t)
-		createNodes(t, c, "/d", "/d/early", "/d/late")
+		createNodes(t, c, "/d", "/d/early", "/d/late", "/d/key")
 		m := open(t, treecopy.Options{Delete: deletes}, "etcd://"+src+"/s", dst+"/d")
 		stop, done := follow(t, m)
-		write("/s/late/new/a")
+		write("-/s/used /s/late/new/a")
 		wait.Until(t, "the new key", func() bool {
 			return slices.Contains(tree(t, c, "/d"), "/d/late/new/a=")
 		})
-		write("-/s/early/a -/s/late/new/a -/s/key -/s/key/new/a")
+		_, err := c.Set(t.Context(), "/d/used", []byte("mine"), -1)
+		require.NoError(t, err)
+		write("-/s/early/a -/s/late/new/a -/s/key -/s/key/new/a -/s/used/a")
 		stop()
 		require.NoError(t, <-done)
 		assert.Equal(t, want, tree(t, c, "/d"), "with Delete: %t", deletes)

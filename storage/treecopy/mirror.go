@@ -39,8 +39,8 @@ type Mirror struct {
 	longAdvances *semaphore.Weighted // see counterRequests
 
 	// known is set by Follow. It has the paths that exist at the source. The value is false for a
-	// path that exists only because etcd has keys below it. Without Options.Delete, such a path is
-	// left out if the destination had it first.
+	// path that exists only because etcd has keys below it. Such a path is left out if the
+	// destination had it first.
 	known map[string]bool
 	seen  map[string]struct{} // the paths of known that the current pass has found
 	acls  aclCheck

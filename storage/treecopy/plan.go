@@ -186,7 +186,7 @@ func (m *Mirror) recordSourceNode(v *visit) {
 	}
 	// If the source only implies a path, a node that the destination had before is not a copy.
 	_, isKnown := m.known[v.path]
-	isForeign := v.src.noKey && v.dst != nil && !isKnown && !m.o.Delete
+	isForeign := v.src.noKey && v.dst != nil && !isKnown
 	if m.known != nil && v.selected && !isForeign {
 		m.known[v.path] = !v.src.noKey
 		m.acls.record(v.path, v.src.aclVersion)

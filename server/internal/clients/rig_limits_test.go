@@ -70,6 +70,17 @@ func TestDeleteIsDelayedButNeverRefused(t *testing.T) {
 	}
 }
 
+func TestDeletesCountForTheRate(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c := r.connect()
+		c.owe(0)
+		c.send(deleteFrame(1, "/a"), deleteFrame(2, "/a"))
+		c.want("at once", "1 NONODE")
+		r.pass(100)
+		c.want("after a tenth of a second", "2 NONODE")
+	})
+}
+
 func TestDeletesAddDebtOnlyUpToTheLongestDelay(t *testing.T) {
 	withRig(t, func(c *conf.Config) { c.ClientLimits.AddressBytes.Max = 100 }, func(r *rig) {
 		for range 5 {
