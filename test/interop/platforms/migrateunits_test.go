@@ -108,7 +108,9 @@ func checkPackagesAfterMigration(g *guest) {
 	g.sh("dpkg -i /share/*.deb; systemctl start zookeeper")
 
 	step(g.t, "move to zebu's own unit")
+	g.sh("! apt-get -y purge zookeeper 2>&1", "Held packages")
 	g.sh(firstScript(g.t, "reference/migration.md", "Moving to zebu's own unit"))
+	g.sh(`test -z "$(apt-mark showhold)"`)
 	g.sh("dpkg --purge zookeeperd zookeeper")
 	g.reboot()
 	checkServiceCommands(g, "zookeeper")

@@ -28,6 +28,7 @@ type examination struct {
 	cfg       *conf.Config // as zebu would have it
 	members   members
 	dataBytes int64
+	holds     bool // the migration holds Debian's package
 	obstacles []string
 	notes     []string
 }

@@ -106,8 +106,11 @@ func (j *job) execute(ctx context.Context) error {
 	case p.Phase == replaced && !j.isSwitched(p):
 		return fmt.Errorf("%s has been removed, so the next start runs ZooKeeper: run "+
 			"'zebu migrate --undo', and then 'zebu migrate'", p.switchFile())
-	case p.Phase == replaced:
+	case p.Phase == replaced && j.DryRun:
 		return j.printNextSteps(ctx, p)
+	case p.Phase == replaced:
+		j.hold(ctx, p)
+		return errors.Join(j.releaseHold(ctx, nil), j.printNextSteps(ctx, p))
 	}
 	j.print(nil, "An earlier run was interrupted.\n")
 	if j.DryRun {
@@ -186,6 +189,7 @@ func (j *job) begin(ctx context.Context, zk *process, outdated *plan, saved []*p
 	if exists(e.optionsFile()) && (outdated == nil || outdated.hasEditedOptions()) {
 		e.refuse("%s already exists: move it away", e.optionsFile())
 	}
+	e.holds = j.needsHold(ctx, &e.plan)
 	if err := j.printPlan(e); err != nil {
 		return err
 	}

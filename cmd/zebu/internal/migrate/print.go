@@ -75,6 +75,9 @@ func (j *job) printPlan(e *examination) error {
 			"stop "+e.OldUnit,
 			"copy the data to "+e.Copy,
 			"start zebu in "+e.NewUnit+", with this user, these settings and this data")
+		if e.holds {
+			row("", "hold the package zookeeper, because purging it would delete the data")
+		}
 	}
 	for _, text := range e.notes {
 		row("Note:", text)
@@ -171,6 +174,12 @@ func (e *examination) manualSteps(installOptions string) string {
 		text += lines("# 6. When zebu is serving, delete the last two lines of the file " +
 			"from step 1.")
 	}
+	if e.holds {
+		text += lines(
+			"# Purging ZooKeeper's package deletes the data. Hold it until you move the data or",
+			"# roll back.",
+			"apt-mark hold zookeeper")
+	}
 	text += lines("# To roll back, stop zebu, remove the file from step 1, and start ZooKeeper.")
 	if is34(e.Version) && e.cfg.Distributed() {
 		text += lines(
@@ -194,6 +203,11 @@ func (j *job) printNextSteps(ctx context.Context, p *plan) error {
 			"status %s', or run 'zebu migrate --undo'", terminal.ShellWord(p.NewUnit))
 	}
 	advice := toolAdvice(c) + p.machineAdvice()
+	if exists(j.root + holdFile) {
+		advice += lines(
+			"  - The package zookeeper is held, because purging it deletes "+packageDir+".",
+			"    Do not override that, or run 'apt-mark unhold', while the data is there.")
+	}
 	result := ui.Object{"serves": "zebu", "copy": p.Copy, "advice": advice}
 	text := lines("",
 		fmt.Sprintf("zebu is serving as %s. To roll back, run 'zebu migrate --undo'.",

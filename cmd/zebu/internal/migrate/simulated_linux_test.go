@@ -63,6 +63,8 @@ type simulated struct {
 
 	syncs bool // sync -f is run, which takes long on a busy machine unless it is intercepted
 
+	packageStatus string // that of the package zookeeper, as dpkg abbreviates it; "" without dpkg
+
 	version  string // ZooKeeper's
 	hidesIDs bool   // as members do that enforce authentication
 }
@@ -131,6 +133,8 @@ func (m *simulated) run(ctx context.Context, args ...string) (string, error) {
 	switch {
 	case args[0] == "journalctl", args[1] == "reset-failed":
 		return "", nil
+	case args[0] == "dpkg-query", args[0] == "apt-mark":
+		return m.runPackageTool(args)
 	case args[0] == "sync" && m.syncs:
 		return linux{}.run(ctx, args...)
 	case args[0] == "sync":

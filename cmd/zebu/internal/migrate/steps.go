@@ -42,6 +42,7 @@ func (j *job) toZebu(ctx context.Context, p *plan, l lock) error {
 	if err := j.save(p, replacing); err != nil {
 		return err
 	}
+	j.hold(ctx, p)
 	if !j.isSwitched(p) {
 		err := j.perform(ctx,
 			step{"Preparing " + p.NewUnit, p.writeOptions},
@@ -147,6 +148,7 @@ func (j *job) cleanUp(ctx context.Context, p *plan) error {
 		step{"", func() error { return j.removeAlias(p) }},
 		step{"", p.removeOptions},
 		step{"", func() error { return vfs.RemoveAll(p.partialCopy()) }},
+		step{"", func() error { return j.releaseHold(ctx, p) }},
 		step{"", func() error { return removeFile(j.root + p.file()) }})
 }
 
