@@ -92,10 +92,10 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	if err != nil || m.state.Joined {
 		return c, err
 	}
-	if etcddir.IsTombstone(m.memberPath()) {
+	if file := etcddir.TombstoneFile(m.memberPath()); file != "" {
 		return nil, fmt.Errorf("%s has no data, and no running cluster was found to join: start "+
-			"the other members first, put the data back, or follow the steps in the file %[2]s. "+
-			"To start empty, remove %[2]s", m.path(""), m.memberPath())
+			"the other members first, put the data back, or follow the steps in the file %s. "+
+			"To start empty, remove %s", m.path(""), file, m.memberPath())
 	}
 	m.state.Founded = len(members) == 1
 	if !m.state.Founded {

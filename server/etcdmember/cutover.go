@@ -281,8 +281,8 @@ func (m *Member) joinAdvice(ctx context.Context, old *etcddir.Dir) string {
 		}
 		return fmt.Sprintf("The cluster already serves with zebu (%s), so do not start etcd. To "+
 			"resync from its leader, move %s away, and start this member with all voters in "+
-			"--initial-cluster, and --initial-cluster-state=existing. An empty file in place of "+
-			"%s keeps etcd from starting", m.peerURL(peer), dirs, m.memberPath())
+			"--initial-cluster, and --initial-cluster-state=existing. An empty file "+
+			"%s/snap keeps etcd from starting", m.peerURL(peer), dirs, m.memberPath())
 	}
 	return ""
 }

@@ -49,7 +49,8 @@ func (m *Member) checkEtcdData(old *etcddir.Dir) error {
 	restoredAgain := last != modTimes{} && now.Zebu == last.Zebu && now.Etcd > last.Etcd
 	dirs, stepBack := m.etcdDirs(), ""
 	if kept := m.changedKeptPath(); kept != "" {
-		dirs, stepBack = []string{kept}, "run the command in the file "+m.memberPath()+", and "
+		file := etcddir.TombstoneFile(m.memberPath())
+		dirs, stepBack = []string{kept}, "run the command for etcd in the file "+file+", and "
 	} else if old == nil || (old.Fingerprint == m.state.Etcd && !restoredAgain) {
 		return nil
 	}

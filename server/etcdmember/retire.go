@@ -20,24 +20,30 @@ import (
 	"zebu/storage/etcddir"
 )
 
-// etcd would serve an outdated DIR/member, and would start empty without one. It exits if that is a
-// regular file, the tombstone.
+// etcd would serve an outdated DIR/member, and would start empty without one. It exits if
+// DIR/member/snap is a regular file. Such a directory is the tombstone, and so is a regular file
+// DIR/member. zebu writes the former, because start scripts take a member for a new one unless
+// DIR/member, or DIR/member/wal, is a directory.
 
 // keptName is the name of etcd's directory once the tombstone has taken its place.
 const keptName = "member.before-zebu"
 
-const tombstoneText = `This file keeps etcd from starting here. The data is in the directory "zebu",
+const tombstoneText = `This file keeps etcd from starting here. The data is in DATA-DIR/zebu,
 and has writes that etcd lacks. Start 'zebu etcd' instead.
 
 To back up, run 'etcdctl snapshot save'. To return to etcd with all writes, restore
 such a snapshot into a new directory: see "Rolling back" in zebu's replace-etcd.md.
 
+To start zebu 0.10.0, stop zebu, and run in DATA-DIR:
+
+  test -f member/snap && mv member/snap snap && rm -r member && mv snap member
+
 `
 
 const stepBackText = `To start zebu 0.9.0 or older, or etcd WITHOUT the writes made to zebu, stop zebu,
-keep etcd from restarting, and run in this directory:
+keep etcd from restarting, and run in DATA-DIR:
 
-  test -f %[1]s/snap/db && rm member && mv %[1]s member
+  test -f %[1]s/snap/db && test ! -d member/snap && rm -r member && mv %[1]s member
 
 The command changes nothing if that database is gone. If etcd had a --wal-dir
 elsewhere, it must still be there.
@@ -48,7 +54,8 @@ const noStepBackText = `zebu knows of no directory with etcd's old data.
 
 const removalText = `
 Without the old data, do not start etcd here: it could start EMPTY. To start
-zebu 0.9.0 or older without that data, remove this file, and move any --wal-dir away.
+zebu 0.9.0 or older without that data, remove DATA-DIR/member, and move any
+--wal-dir away.
 `
 
 func (m *Member) memberPath() string { return filepath.Join(m.flags.DataDir, "member") }
@@ -73,10 +80,11 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 		if m.state.Imported != nil { // it includes the writes that are only in etcd's WAL
 			m.Retirement.etcd = *m.state.Imported
 		}
-	case !etcddir.IsTombstone(m.memberPath()): // it is missing or empty
-		// A new member waits for its data, because it does not vote while empty beside the file.
+	case !etcddir.IsTombstone(m.memberPath()): // it is missing, or has no data
+		// A new member waits for its data, because it does not vote while empty beside a tombstone.
 		if r := (&Retirement{m: m}); !r.retireIf(hasMigrated) {
 			m.Retirement = r
+			_ = MarkUsed(vfs.OS, m.memberPath()) // the retirement repeats that, and warns
 		}
 	}
 }
@@ -100,7 +108,7 @@ var keptInTombstone = regexp.MustCompile(`test -f (\S+)/snap/db`)
 // changedKeptPath returns the directory that the tombstone names if it has other data than zebu has
 // imported, as after a restore while zebu ran. Otherwise it returns "".
 func (m *Member) changedKeptPath() string {
-	text, _ := os.ReadFile(m.memberPath())
+	text, _ := os.ReadFile(etcddir.TombstoneFile(m.memberPath()))
 	match := keptInTombstone.FindSubmatch(text)
 	if match == nil || m.state.Etcd == "" {
 		return ""
@@ -112,13 +120,32 @@ func (m *Member) changedKeptPath() string {
 	return kept
 }
 
-// writeTombstone writes the file. kept is the name of the directory with etcd's data, or "".
-func writeTombstone(path, kept string) error {
+// MarkUsed creates the directories by which start scripts recognise an existing member.
+func MarkUsed(fsys vfs.FS, member string) error {
+	if _, err := os.Stat(filepath.Dir(member)); err != nil {
+		return err // a data directory that was moved away must not reappear
+	}
+	return vfs.MkdirAllDurably(fsys, filepath.Join(member, "wal"), 0o755)
+}
+
+// writeTombstone makes dir a tombstone. kept is the name of the directory with etcd's data, or "".
+func writeTombstone(dir, kept string) error {
+	if err := MarkUsed(vfs.OS, dir); err != nil {
+		return err
+	}
 	wayBack := noStepBackText
 	if kept != "" {
 		wayBack = fmt.Sprintf(stepBackText, kept)
 	}
-	return vfs.ReplaceFile(vfs.OS, path, []byte(tombstoneText+wayBack+removalText))
+	text := tombstoneText + wayBack + removalText
+	return vfs.ReplaceFile(vfs.OS, filepath.Join(dir, "snap"), []byte(text))
+}
+
+// removeTombstone removes a tombstone, even an incomplete one, but no files of etcd.
+func removeTombstone(path string) {
+	for _, name := range []string{"snap", "wal", ""} {
+		_ = os.Remove(filepath.Join(path, name))
+	}
 }
 
 // Retirement exchanges etcd's directory for the tombstone once this member has a write that etcd
@@ -171,7 +198,7 @@ func (r *Retirement) retireIf(isOutdated bool) (isDone bool) {
 	err := r.exchange()
 	if err != nil && !r.hasFailed {
 		r.hasFailed = true
-		r.m.warnOfLoss("cannot replace "+r.m.memberPath()+" with a file, so etcd could start "+
+		r.m.warnOfLoss("cannot keep etcd out of "+r.m.memberPath()+", so etcd could start "+
 			"there without the writes made to zebu. Do not start etcd, and do not back up its files",
 			zap.Error(err))
 	}
@@ -194,31 +221,31 @@ func (r *Retirement) exchange() error {
 			return err
 		}
 	}
-	return vfs.OS.SyncDir(r.m.flags.DataDir)
+	return errors.Join(vfs.OS.SyncDir(r.m.memberPath()), vfs.OS.SyncDir(r.m.flags.DataDir))
 }
 
 func (m *Member) placeTombstone() error {
 	member := m.memberPath()
-	if !exists(member) {
+	if !etcddir.HasSnapDir(member) {
 		return writeTombstone(member, m.findKept())
 	}
 	kept := m.keptPath()
-	// A tombstone there is from an interrupted attempt, anything else from an earlier migration.
-	for n := 2; exists(kept) && !etcddir.IsTombstone(kept); n++ {
+	for n := 2; etcddir.HasSnapDir(kept); n++ { // it is from an earlier migration
 		kept = fmt.Sprint(m.keptPath(), ".", n)
 	}
+	removeTombstone(kept) // that of an interrupted attempt
 	withData := filepath.Base(kept)
-	if !exists(database(member)) { // as in a former mount point
+	if !exists(database(member)) {
 		withData = m.findKept()
 	}
 	if err := writeTombstone(kept, withData); err != nil {
 		return err
 	}
 	if err := vfs.Exchange(member, kept); err != nil {
-		_ = os.Remove(kept) // it would only mislead
+		removeTombstone(kept) // it would only mislead
 		return err
 	}
-	m.log.Info("this member has a write that etcd lacks, so a file that keeps etcd from starting "+
-		"has replaced "+member, zap.String("oldFiles", kept))
+	m.log.Info("this member has a write that etcd lacks, so a directory on which etcd cannot "+
+		"start has replaced "+member, zap.String("oldFiles", kept))
 	return nil
 }

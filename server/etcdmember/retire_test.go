@@ -52,7 +52,10 @@ func (s *site) withKeys(use func(*mvcc.Store)) {
 	use(keys.Store)
 }
 
-func (s *site) isRetired() bool { return etcddir.IsTombstone(filepath.Join(s.dir, "member")) }
+// isRetired reports whether etcd cannot start, while start scripts still find a member.
+func (s *site) isRetired() bool {
+	return etcddir.IsTombstone(filepath.Join(s.dir, "member")) && exists(s.dir+"/member/wal")
+}
 
 func TestRecordsThatRetireEtcdsDirectory(t *testing.T) {
 	disarm := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}
@@ -115,8 +118,10 @@ func TestKeysThatRetireEtcdsDirectory(t *testing.T) {
 func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	s := newSite(t)
 	must.Get(s.open())(t)
-	require.NoFileExists(t, s.dir+"/member", "without data")
+	require.DirExists(t, s.dir+"/member/wal", "start scripts must not add the member again")
+	require.False(t, s.isRetired(), "without data")
 	s.remove("zebu")
+	s.remove("member")
 	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
 	s.remove("member")
 	r.BeforeLog(mvcc.NewRecord(aPut))
@@ -133,6 +138,7 @@ func TestNameOfEtcdsDirectoryIsNotLeftFree(t *testing.T) {
 	_, err := s.open()
 	require.ErrorContains(t, err, "To start empty, remove "+filepath.Join(s.dir, "member"))
 	s.remove("member")
+	require.NoError(t, os.Mkdir(filepath.Join(s.dir, keptName), 0o700))
 	must.Get(s.open(s.all()))(t)
 	require.True(t, s.isRetired(), "after a wipe")
 }
@@ -147,14 +153,38 @@ func TestMemberWithoutEtcdsDirectoryKeepsEtcdOut(t *testing.T) {
 		must.Get(keys.Apply(keys.Applied()+1, must.Get(mvcc.NewRecord(aPut).Encode())(t)))(t)
 		assert.True(t, r.Observe(keys))
 	})
+	assert.True(t, s.isRetired())
+	assert.NoDirExists(t, filepath.Join(s.dir, keptName))
 	assert.Empty(t, s.stepBack())
 	assert.Nil(t, must.Get(s.open())(t).Retirement)
+}
+
+func TestTombstoneOfBothFormsIsKept(t *testing.T) {
+	s := newSite(t)
+	s.migrateAlone(etcddirtest.Dir{}).Retirement.BeforeLog(mvcc.NewRecord(aPut))
+	command, text := s.stepBack(), must.Get(os.ReadFile(s.dir+"/member/snap"))(t)
+	require.NoError(t, s.shell(string(regexp.MustCompile(`test -f member/snap .*`).Find(text))))
+	assert.Nil(t, must.Get(s.open())(t).Retirement)
+	assert.Equal(t, text, must.Get(os.ReadFile(s.dir+"/member"))(t))
+
+	require.NoError(t, s.shell(command))
+	require.NoError(t, s.shell("cp -R member "+keptName))
+	assert.Error(t, s.shell(command), "it must not delete etcd's data")
+}
+
+func TestInterruptedRetirementOfAnEarlierReleaseIsFinished(t *testing.T) {
+	s := newSite(t)
+	r := s.migrateAlone(etcddirtest.Dir{}).Retirement
+	require.NoError(t, os.WriteFile(filepath.Join(s.dir, keptName), nil, 0o600))
+	require.True(t, r.BeforeLog(mvcc.NewRecord(aPut)) && s.isRetired())
+	assert.FileExists(t, filepath.Join(s.dir, keptName, "snap/db"))
 }
 
 func TestMemberWithTombstoneOnlyJoins(t *testing.T) {
 	s := newSite(t)
 	id := must.Get(s.open(s.all()))(t).ClusterID()
 	s.remove("zebu")
+	s.remove("member")
 	require.NoError(t, os.WriteFile(s.dir+"/member", nil, 0o600))
 	_, err := s.open(s.all())
 	require.ErrorContains(t, err, "To start empty, remove")
@@ -164,8 +194,8 @@ func TestMemberWithTombstoneOnlyJoins(t *testing.T) {
 
 // stepBack returns the command in the tombstone, or "".
 func (s *site) stepBack() string {
-	text := must.Get(os.ReadFile(s.dir + "/member"))(s)
-	return string(regexp.MustCompile(`.*rm member &&.*`).Find(text))
+	text := must.Get(os.ReadFile(s.dir + "/member/snap"))(s)
+	return string(regexp.MustCompile(`test -f .*/db .*`).Find(text))
 }
 
 func (s *site) shell(command string) error {
@@ -186,7 +216,7 @@ func TestStepBackNeedsEtcdsData(t *testing.T) {
 	s.remove(keptName + "/snap")
 	require.Error(t, s.shell(s.stepBack()))
 	require.True(t, s.isRetired())
-	for _, change := range []string{"rm member", "rm member && mkdir member"} {
+	for _, change := range []string{"rm -r member", "rm -r member/*"} {
 		require.NoError(t, s.shell(change))
 		must.Get(s.open())(t)
 		assert.Empty(t, s.stepBack(), change)
@@ -223,7 +253,7 @@ func TestToolsOnEtcdsDatabaseDoNotPreventRetirement(t *testing.T) {
 
 func TestRestoreWhileZebuRunsIsNoticedAfterRetirement(t *testing.T) {
 	for name, choice := range map[string]struct{ advice, next string }{
-		"zebu": {`zebu's data, .*: (mv .*)`, "test -f member"},
+		"zebu": {`zebu's data, .*: (mv .*)`, "test -f member/snap"},
 		"etcd": {`etcd's data, .*: (mv .*)`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -303,7 +333,7 @@ func TestPowerCutInRetirement(t *testing.T) {
 				require.FileExists(t, s.dir+"/member/snap/db")
 				require.NoError(t, retire(nil))
 			}
-			require.Contains(t, string(must.Get(os.ReadFile(s.dir+"/member"))(t)), "mv "+keptName+" member")
+			require.Contains(t, string(must.Get(os.ReadFile(s.dir+"/member/snap"))(t)), "mv "+keptName+" member")
 			require.Equal(t, want, must.Get(os.ReadFile(filepath.Join(s.dir, keptName, "snap/db")))(t))
 		},
 	})

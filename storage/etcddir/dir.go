@@ -69,10 +69,24 @@ func (d *Dir) IsLocked() bool {
 	return errors.Is(err, bolterrors.ErrTimeout)
 }
 
-// IsTombstone reports whether path is a regular file. In place of "member", that makes etcd exit.
-func IsTombstone(path string) bool {
-	info, err := os.Lstat(path)
-	return err == nil && info.Mode().IsRegular()
+// TombstoneFile returns member or member/snap if that is a regular file, and otherwise "". etcd
+// exits on either, and writes nothing.
+func TombstoneFile(member string) string {
+	for _, path := range []string{member, filepath.Join(member, "snap")} {
+		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() {
+			return path
+		}
+	}
+	return ""
+}
+
+// IsTombstone reports whether member has a [TombstoneFile].
+func IsTombstone(member string) bool { return TombstoneFile(member) != "" }
+
+// HasSnapDir reports whether member has the directory of etcd's database.
+func HasSnapDir(member string) bool {
+	_, err := os.Lstat(filepath.Join(member, "snap"))
+	return err == nil && !IsTombstone(member)
 }
 
 // Open opens the directories of etcd's flags --data-dir and --wal-dir. It returns nil if they have

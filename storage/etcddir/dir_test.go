@@ -167,9 +167,13 @@ func TestDamage(t *testing.T) {
 }
 
 func TestTombstoneIsNoData(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "member"), nil, 0o600))
-	assert.Nil(t, must.Get(Open(dir, ""))(t))
+	for _, name := range []string{"member", "member/snap"} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		require.NoError(t, os.WriteFile(file, nil, 0o600))
+		assert.Nil(t, must.Get(Open(dir, ""))(t), name)
+	}
 }
 
 func TestFenceAndLeasesOfTheDatabase(t *testing.T) {

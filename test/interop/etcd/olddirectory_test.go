@@ -21,14 +21,14 @@ import (
 
 func memberPath(m *peers.EtcdMember) string { return filepath.Join(m.DataDir, "member") }
 
-// stepBack runs the command in the file that has replaced etcd's directory.
+// stepBack runs the command in the tombstone that has replaced etcd's directory.
 func stepBack(t *testing.T, m *peers.EtcdMember) {
 	t.Helper()
-	text := must.Get(os.ReadFile(memberPath(m)))(t)
-	cmd := exec.Command("sh", "-c", string(regexp.MustCompile(`test -f .*`).Find(text)))
+	text := must.Get(os.ReadFile(memberPath(m) + "/snap"))(t)
+	cmd := exec.Command("sh", "-c", string(regexp.MustCompile(`test -f .*/db .*`).Find(text)))
 	cmd.Dir = m.DataDir
 	require.NoError(t, cmd.Run())
-	require.DirExists(t, memberPath(m))
+	require.DirExists(t, memberPath(m)+"/snap")
 }
 
 func TestEtcdExitsAfterAWriteToZebu(t *testing.T) {
@@ -54,7 +54,7 @@ func TestEtcdExitsAfterAWriteToZebu(t *testing.T) {
 				putKey(t, connectTo(t, m.ClientURL, nil), "old") // it may be only in the WAL
 				start(c.zebu, 1)
 				start(c.zebu, 1)
-				require.DirExists(t, memberPath(m), "without a write")
+				require.DirExists(t, memberPath(m)+"/snap", "without a write")
 				putKey(t, connectTo(t, m.ClientURL, nil), "new")
 				m.End(os.Kill)
 				requireStartError(t, m, c.etcd, "not a directory", wal)
@@ -119,7 +119,7 @@ func TestEtcdHasNoQuorumAfterAnAcknowledgedWrite(t *testing.T) {
 	}
 	c.startZebu(peers.EtcdReady, c.new...)
 	requireKeys(t, connectTo(t, c.new[2].ClientURL, nil), 1)
-	assert.FileExists(t, memberPath(c.new[2]), "after it has caught up")
+	assert.FileExists(t, memberPath(c.new[2])+"/snap", "after it has caught up")
 }
 
 func TestRestoreReplacesTheFileInEtcdsPlace(t *testing.T) {
@@ -140,7 +140,7 @@ func TestRestoreReplacesTheFileInEtcdsPlace(t *testing.T) {
 	first := fileSums(t, memberPath(m)+".before-zebu")
 	mustRun(t, peertest.Etcdutl(t), "snapshot", "restore", snapshot, "--data-dir="+restored, "--name="+m.Name,
 		"--initial-cluster="+m.InitialCluster, "--initial-advertise-peer-urls="+m.PeerURL)
-	require.NoError(t, os.Remove(memberPath(m)))
+	require.NoError(t, os.RemoveAll(memberPath(m)))
 	require.NoError(t, os.Rename(filepath.Join(restored, "member"), memberPath(m)))
 	requireStartError(t, m, c.zebu, "has changed since zebu created")
 	require.NoError(t, os.RemoveAll(filepath.Join(m.DataDir, "zebu")))
@@ -168,7 +168,7 @@ func TestUpgradeAndDowngradeOfAMigratedMember(t *testing.T) {
 	putKey(t, connectTo(t, m.ClientURL, nil), "a")
 	start(earlier, 1)
 	start(c.zebu, 1)
-	require.DirExists(t, memberPath(m), "without a write")
+	require.DirExists(t, memberPath(m)+"/snap", "without a write")
 	start(earlier, 1)
 	putKey(t, connectTo(t, m.ClientURL, nil), "b")
 	for range 2 {

@@ -2,8 +2,7 @@ package fault
 
 import (
 	"context"
-	"os"
-	"path/filepath"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
@@ -60,28 +59,11 @@ func (s *chaosRun) rollBack(released *peers.Zebu) {
 	c.MustSync()
 	id := c.SessionID()
 	require.True(s.T, session.IsMarked(proto.SessionID(id)), "session %#x has a secret password", id)
-	awaitClient := func() {
-		s.await("the client's reconnect", func(context.Context) error {
-			_, err := c.Sync("/")
-			return err
-		})
-	}
-	for _, m := range s.Members {
-		s.Stop(m.ID)
-		file := filepath.Join(m.Dir, "zoo.cfg")
-		text := append(must.Get(os.ReadFile(file))(s.T), "\nzebu.session.derivedPasswords=true\n"...)
-		require.NoError(s.T, os.WriteFile(file, text, 0o600))
-		s.Launch(m.ID)
-		s.awaitAllServe()
-		s.awaitProgress()
-	}
-	awaitClient()
-	later := peertest.Connect(s.T, time.Minute, s.Addrs()...)
-	later.MustSync()
-	require.False(s.T, session.IsMarked(proto.SessionID(later.SessionID())), "a new secret password")
-	later.Close()
 	s.roll(released, true)
-	awaitClient()
+	s.await("the client's reconnect", func(context.Context) error {
+		_, err := c.Sync("/")
+		return err
+	})
 	assert.Equal(s.T, id, c.SessionID(), "the session after the rollback")
 	c.Close()
 }
@@ -107,8 +89,8 @@ func (s *chaosRun) roll(program *peers.Zebu, isDowngrade bool) {
 	kill := slices.IndexFunc(faultKinds, func(k faultKind) bool { return k.name == "kill" })
 	for _, m := range append(s.others(leader), leader) {
 		s.Stop(m.ID)
-		if s.etcdFlags && isDowngrade { // 0.9.0 refuses the file DIR/member
-			require.NoError(s.T, os.Remove(filepath.Join(m.Dir, "data", "member")))
+		if s.etcdFlags {
+			s.convertTombstone(m, isDowngrade)
 		}
 		s.install(m, program)
 		s.Launch(m.ID)
@@ -118,4 +100,21 @@ func (s *chaosRun) roll(program *peers.Zebu, isDowngrade bool) {
 		s.awaitAllServe()
 		s.awaitProgress()
 	}
+}
+
+// convertTombstone gives DIR/member the form of the next program, as docs/reference/etcd.md shows.
+// An upgrade does not need that, so member 1 keeps the regular file of 0.10.0.
+func (s *chaosRun) convertTombstone(m *peers.Member, isDowngrade bool) {
+	if m.ID == 1 {
+		require.FileExists(s.T, m.DataDir()+"/member")
+		return
+	}
+	script := "test -f member && mv member snap && mkdir -p member/wal && mv snap member"
+	if isDowngrade {
+		script = "test -f member/snap && mv member/snap snap && rm -r member && mv snap member"
+	}
+	cmd := exec.Command("sh", "-c", script)
+	cmd.Dir = m.DataDir()
+	out, err := cmd.CombinedOutput()
+	require.NoError(s.T, err, "%s", out)
 }

@@ -10,7 +10,9 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/sys/exit"
+	"zebu/internal/sys/vfs"
 	"zebu/internal/text/ui"
+	"zebu/server/etcdmember"
 	"zebu/storage/backup"
 	"zebu/storage/datadir"
 	"zebu/storage/etcddir"
@@ -110,8 +112,8 @@ func NewEtcdDir(dataDir string) (*conf.Config, error) {
 			return nil, fmt.Errorf(inUse, dataDir, dir)
 		}
 	}
-	if _, err := os.Lstat(member); err == nil && !etcddir.IsTombstone(member) {
-		return nil, fmt.Errorf(inUse+". An empty file in its place keeps etcd from starting",
+	if etcddir.HasSnapDir(member) {
+		return nil, fmt.Errorf(inUse+". An empty file %[2]s/snap keeps etcd from starting",
 			dataDir, member)
 	}
 	return conf.LoadEtcdMember(conf.EtcdMemberOptions{DataDir: dir})
@@ -187,6 +189,9 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	if err := r.writeFiles(ctx, restored); err != nil {
 		return err
 	}
+	if r.Config.Etcd.Member {
+		r.markUsed(filepath.Dir(r.Config.DataDir))
+	}
 	r.reportOldFiles("are")
 	r.out.printf("Done. The user that zebu runs as must own the directory.\n")
 	if isMember {
@@ -204,6 +209,21 @@ func (r *Restore) writeFiles(ctx context.Context, restored *newensemble.State) (
 		Write: func(dir string) error { return datadir.WriteRestoredTo(ctx, r.Config, restored, dir) },
 	})
 	return err
+}
+
+// markUsed keeps start scripts from taking the restored member for a new one.
+func (r *Restore) markUsed(dataDir string) {
+	member := filepath.Join(dataDir, "member")
+	if etcddir.IsTombstone(member) {
+		return
+	}
+	owner, err := os.Stat(dataDir)
+	if err == nil {
+		err = errors.Join(etcdmember.MarkUsed(vfs.Guarded, member), datadir.SetOwner(member, owner))
+	}
+	if err != nil {
+		r.out.warnf("cannot prepare %s for start scripts: %v", member, err)
+	}
 }
 
 func (r *Restore) reportOldFiles(verb string) {

@@ -19,6 +19,7 @@ import (
 	"zebu/internal/sys/sleep"
 	"zebu/server/etcdmember"
 	"zebu/storage/datadir"
+	"zebu/storage/etcddir"
 	"zebu/storage/filenames"
 )
 
@@ -107,7 +108,7 @@ func (p *etcdPod) admit(ctx context.Context) error {
 		return errBesideEtcd
 	case exists(filenames.Dir(dir)):
 		return nil // a snapshot has been imported
-	case exists(filepath.Join(p.flags.DataDir, "member", "snap")):
+	case etcddir.HasSnapDir(filepath.Join(p.flags.DataDir, "member")):
 		p.warnf("the volume has etcd's data. If the server refuses it, see " + moveSteps)
 		return nil
 	case found.config != nil:

@@ -194,3 +194,12 @@ func TestPodWithDataOfEtcdStarts(t *testing.T) {
 	require.NoError(t, p.admit(t.Context()))
 	assert.Contains(t, out.String(), "the volume has etcd's data")
 }
+
+func TestPodDoesNotTakeATombstoneForDataOfEtcd(t *testing.T) {
+	root := t.TempDir()
+	c, _ := newContainer(t, root, "A=1", "/etcd/member/snap")
+	flags := &etcdflags.Flags{Name: "b", DataDir: root + "/etcd"}
+	flags.InitialCluster = types.URLsMap{"a": nil, "b": nil}
+	p := &etcdPod{container: c, flags: flags, peers: new(etcdPeers)}
+	assert.Error(t, p.admit(t.Context()), "it must look for its cluster")
+}
