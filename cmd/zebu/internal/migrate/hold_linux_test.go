@@ -61,10 +61,19 @@ func TestHoldEndsWhenTheDataHasMoved(t *testing.T) {
 	assert.Equal(t, "ii ", m.packageStatus)
 }
 
+func TestSecondRunSetsAMissingHold(t *testing.T) {
+	m := newDebian(t, "")
+	m.expect(Options{}, "zebu is serving")
+	m.packageStatus = "ii "
+	m.expect(Options{}, "Holding the package")
+	assert.Equal(t, "hi ", m.packageStatus)
+}
+
 func TestHoldStaysForAnotherServer(t *testing.T) {
 	m := newDebian(t, "ii ")
 	m.expect(Options{}, "zebu is serving")
-	m.append("/other.cfg", "dataDir=/elsewhere\ndataLogDir="+m.root+packageDir)
+	m.append("/other.cfg", "dataDir=/elsewhere\ndataLogDir="+m.root+packageDir+"/link")
+	require.NoError(t, os.Symlink(m.root, m.root+packageDir+"/link"))
 	m.append(stateDir+"/other.service.plan", `{"Config": "`+m.root+`/other.cfg"}`)
 	m.expect(Options{Undo: true, Config: m.process.config}, "ZooKeeper is serving")
 	assert.Equal(t, "hi ", m.packageStatus)
