@@ -333,7 +333,7 @@ func TestPowerCutInRetirement(t *testing.T) {
 				require.FileExists(t, s.dir+"/member/snap/db")
 				require.NoError(t, retire(nil))
 			}
-			require.Contains(t, string(must.Get(os.ReadFile(s.dir+"/member/snap"))(t)), "mv "+keptName+" member")
+			require.Contains(t, s.stepBack(), "mv "+keptName+" member")
 			require.Equal(t, want, must.Get(os.ReadFile(filepath.Join(s.dir, keptName, "snap/db")))(t))
 		},
 	})

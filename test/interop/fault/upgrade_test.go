@@ -13,7 +13,6 @@ import (
 	"zebu/proto"
 	"zebu/session"
 	"zebu/test/harness/level"
-	"zebu/test/harness/must"
 	"zebu/test/harness/peers"
 	"zebu/test/harness/peertest"
 )
