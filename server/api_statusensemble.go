@@ -19,6 +19,7 @@ func (a *statusAPI) Ensemble() *status.Ensemble {
 	e := &status.Ensemble{
 		State:           p.state,
 		Stage:           p.stage,
+		SyncStart:       p.syncStart,
 		Leader:          p.leader,
 		Config:          p.config,
 		Me:              p.self,

@@ -11,9 +11,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 
 	"zebu/conf"
 	"zebu/proto"
+	"zebu/test/harness/level"
 	"zebu/test/harness/memnet"
 	"zebu/test/harness/wait"
 	"zebu/test/harness/zktest"
@@ -137,5 +141,88 @@ func TestObserverNamesTheMasterThatItHasLost(t *testing.T) {
 		wait.Until(t, "the event", func() bool { return logs.FilterMessageSnippet("lost leader").Len() > 0 })
 		assert.Contains(t, logs.FilterMessageSnippet("lost leader").All()[0].Message,
 			fmt.Sprintf(": server %d closed the connection", id))
+	})
+}
+
+// startWithWarnings starts a member. The function returns its warnings since the last call.
+func startWithWarnings(t *testing.T, cfg *conf.Config) (*hangingServer, func() string) {
+	core, logs := observer.New(zap.WarnLevel)
+	s := startHanging(t, cfg, zap.WrapCore(func(zapcore.Core) zapcore.Core { return core }))
+	return s, func() (text string) {
+		for _, entry := range logs.TakeAll() {
+			text += fmt.Sprintln(entry.Message, entry.ContextMap())
+		}
+		return text
+	}
+}
+
+const blamesNetwork = `unresponsive|no contact|partitioned|unable to reach|reachable|firewall|MTU`
+
+func TestFirstStartNamesMissingServers(t *testing.T) {
+	for _, setting := range level.Cases([]string{"", "zebu.fastFailover=false"}, 1) {
+		memnet.Run(t, setting, func(t *testing.T) {
+			var servers []*hangingServer
+			var warnings []func() string
+			missing := []string{"servers 2, 3, 4 and 5", "servers 3, 4 and 5", "servers 4 and 5",
+				"server 5"}
+			for i, cfg := range hangingConfigs(t, 5, "initLimit=2", setting) {
+				s, take := startWithWarnings(t, cfg)
+				servers, warnings = append(servers, s), append(warnings, take)
+				if i == len(missing) {
+					break
+				}
+				time.Sleep(10 * time.Second)
+				for j, s := range servers {
+					text := warnings[j]()
+					assert.Equal(t, 1, strings.Count(text, "needs all voters"), text)
+					assert.Contains(t, text, "needs all voters: start "+missing[i])
+					assert.NotRegexp(t, blamesNetwork, text)
+					assert.Zero(t, s.Ensemble().SyncStart)
+				}
+			}
+			awaitRoles(t, servers)
+			for _, s := range servers[1:] {
+				assert.NoError(t, s.stop())
+			}
+			time.Sleep(10 * time.Second)
+			assert.NotContains(t, warnings[0](), "needs all voters")
+		})
+	}
+}
+
+// An empty server that has heard of data is no part of a first start.
+func TestLateMemberReportsNoFirstStart(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := hangingConfigs(t, 5)
+		startHanging(t, afterFirstStart(t, configs[0])[0])
+		_, warnings := startWithWarnings(t, configs[1])
+		time.Sleep(3 * time.Second)
+		assert.NotContains(t, warnings(), "needs all voters")
+	})
+}
+
+// Only a transfer of history may delay the notification of systemd.
+func TestMemberReportsItsSync(t *testing.T) {
+	memnet.Test(t, func(t *testing.T) {
+		configs := afterFirstStart(t, hangingConfigs(t, 3)...)
+		var acks zktest.Gate
+		for id := proto.ServerID(2); id <= 3; id++ {
+			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
+			*port = startRelay(t, *port, func(data []byte) {
+				if bytes.HasPrefix(data, proto.AppendInt32(nil, int32(proto.PacketAck))) {
+					acks.Pass()
+				}
+			})
+		}
+		resume := acks.Close(t)
+		startHangingMembers(t, configs[1:])
+		s := startHanging(t, configs[0])
+		wait.Until(t, "the sync", func() bool {
+			e := s.Ensemble()
+			return e != nil && e.SyncStart != 0
+		})
+		resume()
+		wait.Until(t, "service", func() bool { return s.Server.Server().Serving })
+		assert.Zero(t, s.Ensemble().SyncStart)
 	})
 }

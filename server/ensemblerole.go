@@ -26,7 +26,8 @@ type roleState struct {
 	self              *quorum.Member
 	state             proto.PeerState
 	stage             status.Stage
-	leaderSince       time.Time // when this server became the leader
+	syncStart         proto.Millis // see [status.Ensemble]
+	leaderSince       time.Time    // when this server became the leader
 	learners          zab.LearnerCounts
 	master            proto.ServerID // the server from which an observer learns
 	servesObservers   bool           // this follower serves observers
@@ -126,6 +127,9 @@ func (e *ensemble) describe() roleState {
 	p.priorities, _ = m.Priorities()
 	if stage, engaged := m.Stage(); engaged {
 		p.stage = stages[stage]
+	}
+	if p.stage == status.Synchronization {
+		p.syncStart = e.links.SyncStart()
 	}
 	stats.SetStage(p.stage, p.state)
 	p.leaderSince = stats.LeaderSince()

@@ -40,6 +40,9 @@ type Ensemble struct {
 	SyncedObservers int        // observers that this observer master serves
 	Leading         *Leading   // nil unless this server leads
 	TLS             *QuorumTLS // nil unless this server accepts TLS from other servers
+	// SyncStart is when the current transfer of history began, on the server's own clock. It is 0
+	// if there is none, as while the leader waits for other servers.
+	SyncStart proto.Millis
 	// Priorities has those of the members, and why a preferred one does not lead, or is "".
 	Priorities string
 }

@@ -82,7 +82,7 @@ func (s *Set) ReceiveNotifications() {
 			}
 		case transport.Heartbeat:
 			s.env.Ports.Hear(s.member.Config(), ev.From, ev.Heartbeat.Ports)
-			s.recordHeartbeat(ev.From)
+			s.recordHeartbeat(ev.From, ev.Heartbeat.Report)
 			s.member.HandleHeartbeat(ev.From, &ev.Heartbeat)
 		case transport.PeerUp:
 			s.recordPort(ev.ID, true)

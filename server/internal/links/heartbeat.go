@@ -118,7 +118,7 @@ func (s *Set) reportObstacle(now proto.Millis) {
 	if changed {
 		s.env.Journal.SetNoQuorum(cause)
 	}
-	if changed && text != "" {
+	if changed && text != "" && s.describeFirstStart() == "" {
 		s.env.Journal.Record(journal.Event{
 			Kind:  journal.Election,
 			Text:  text,

@@ -39,6 +39,8 @@ type timeline struct {
 
 	waitingSince proto.Millis // when this leader began to wait for its quorum, or 0
 	lookingSince proto.Millis // when the last role ended
+	syncStart    proto.Millis // see [Set.SyncStart]
+	firstStart   string       // the last result of [Set.describeFirstStart]
 	// failedRole says why the last role ended. It is "" if that was routine, or is out of date.
 	failedRole string
 }
@@ -46,7 +48,8 @@ type timeline struct {
 // contact is when something has last arrived from another member. The times are 0 if nothing has.
 type contact struct {
 	packetAt, heartbeatAt proto.Millis
-	refuses               bool // its election port refuses connections
+	refuses               bool         // its election port refuses connections
+	report                proto.Report // from its last heartbeat
 }
 
 // outage is a time in which this member does not serve.
@@ -89,7 +92,10 @@ func (s *Set) contactOf(id proto.ServerID) *contact {
 
 func (s *Set) recordPacket(from proto.ServerID) { s.contactOf(from).packetAt = s.stats.now }
 
-func (s *Set) recordHeartbeat(from proto.ServerID) { s.contactOf(from).heartbeatAt = s.stats.now }
+func (s *Set) recordHeartbeat(from proto.ServerID, r proto.Report) {
+	c := s.contactOf(from)
+	c.heartbeatAt, c.report = s.stats.now, r
+}
 
 func (s *Set) recordPort(of proto.ServerID, open bool) { s.contactOf(of).refuses = !open }
 
@@ -98,6 +104,8 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 	c, now := s.contactOf(id), s.env.Now()
 	last := max(c.packetAt, c.heartbeatAt)
 	switch {
+	case s.waitsForOthers(id):
+		text = fmt.Sprintf("server %d is waiting for other servers", id)
 	case last == 0:
 		text = fmt.Sprintf("no contact with server %d since startup", id)
 	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:
@@ -176,6 +184,7 @@ func (s *Set) recordLink(id proto.ServerID, text string, silence proto.Millis) {
 // recordRole records the end of the current role, before r begins.
 func (s *Set) recordRole(r *replica.Role) {
 	t := &s.timeline
+	t.syncStart = 0
 	if r.State != proto.Looking {
 		if t.serving {
 			s.beginOutage("reconfiguration", true)

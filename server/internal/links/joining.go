@@ -26,10 +26,52 @@ func explainFailedRole(event string) string {
 func (s *Set) reportJoining() {
 	t, text := &s.timeline, ""
 	isExplained := s.watch.obstacleSince != 0 || s.member.MissingConsent() != ""
-	if s.env.Now()-t.outage.since >= obstacleDelay && !isExplained {
-		text = cmp.Or(s.describeUnheardVoters(), t.failedRole)
+	if s.env.Now()-t.outage.since >= obstacleDelay {
+		firstStart := s.describeFirstStart()
+		if firstStart != t.firstStart && firstStart != "" {
+			s.env.Journal.Record(journal.Event{Kind: journal.Election, Text: firstStart})
+		}
+		t.firstStart = firstStart
+		if !isExplained {
+			text = cmp.Or(s.describeUnheardVoters(), firstStart, t.failedRole)
+		}
 	}
 	s.env.Problems.Set(cannotJoin, text)
+}
+
+// describeFirstStart names the voters for which a new ensemble waits, or returns "".
+func (s *Set) describeFirstStart() string {
+	if v := s.member.Vote(); v.Epoch != 0 || v.Zxid != 0 {
+		return ""
+	}
+	var missing []proto.ServerID
+	for _, id := range s.member.Config().Voters().IDs() {
+		c := s.contactOf(id)
+		if c.report.Epoch > 0 || c.report.Zxid > 0 {
+			return ""
+		}
+		if c.refuses || s.member.IsUnresponsive(id) {
+			missing = append(missing, id)
+		}
+	}
+	if missing == nil {
+		return ""
+	}
+	return "found no server with data, and the first start of an ensemble needs all voters: " +
+		"start " + journal.NameServers(missing)
+}
+
+// waitsForOthers reports whether the link to a server is idle because its epoch cannot begin yet.
+func (s *Set) waitsForOthers(id proto.ServerID) bool {
+	t, c := &s.timeline, s.contactOf(id)
+	hasSent := c.packetAt >= t.outage.roleAt
+	switch {
+	case t.serving || c.refuses || s.member.IsUnresponsive(id):
+		return false
+	case s.role == proto.Leading:
+		return hasSent && s.member.MissingConsent() != ""
+	}
+	return !hasSent && !c.report.Serving && (c.heartbeatAt != 0 || t.firstStart != "")
 }
 
 // describeUnheardVoters names the ports from which an undecided election hears nothing.

@@ -2,6 +2,7 @@ package links
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -89,9 +90,13 @@ func (s *Set) Send(messages []zab.Message) {
 	}
 }
 
+// SyncStart returns when the current role first began to synchronise a learner, or 0.
+func (s *Set) SyncStart() proto.Millis { return s.timeline.syncStart }
+
 // logSync logs how a learner is synchronised. Both the leader and the learner log it.
 func (s *Set) logSync(peer proto.ServerID, p *proto.QuorumPacket) {
 	if beginsSync(p) {
+		s.timeline.syncStart = cmp.Or(s.timeline.syncStart, s.env.Now(), 1)
 		s.env.Log.Info("syncing with a peer",
 			zap.Stringer("by", p.Type), zap.Stringer("zxid", p.Zxid),
 			zap.Int64("server", int64(peer)))

@@ -10,8 +10,8 @@ import (
 	"math"
 	"os"
 	"sync"
+	"sync/atomic"
 
-	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 
 	"zebu/conf"
@@ -37,7 +37,7 @@ func RunServer(ctx context.Context, cfg *conf.Config, logs LogFlags, out io.Writ
 	if logs.Format != "json" {
 		o.Out = out
 	}
-	return serve(ctx, o, minGarbage, notifyWhenReady)
+	return serve(ctx, o, minGarbage, func(s status.Source) bool { return s.Server().Serving })
 }
 
 // RunEtcd is 'zebu etcd'.
@@ -48,12 +48,17 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 	}
 	hasRun := false
 	run := func() error {
+		// A migrating member waits here until etcd stops, and a learner until its voters run.
+		done := reportLongWait(func(message string) { notify(log, message) })
 		member, err := daemon.OpenEtcdMember(ctx, f, log)
+		done()
 		if err != nil {
 			return err
 		}
-		hasRun, member.OnReady = true, func() { notify(log, systemd.SdNotifyReady) }
-		return serve(ctx, member.Options(log, level), minGarbageAsEtcd, nil)
+		var ready atomic.Bool
+		hasRun, member.OnReady = true, func() { ready.Store(true) }
+		isReady := func(status.Source) bool { return ready.Load() }
+		return serve(ctx, member.Options(log, level), minGarbageAsEtcd, isReady)
 	}
 	err = run()
 	if errors.Is(err, etcdmember.ErrRemoved) && etcdmember.RejoinIfAddedAgain(ctx, f, log) {
@@ -67,10 +72,9 @@ func RunEtcd(ctx context.Context, f *etcdflags.Flags) error {
 }
 
 // serve runs a server until ctx ends or the process receives a signal. A small heap may have
-// minBytes of garbage. If monitor is not nil, it runs beside the server.
+// minBytes of garbage. isReady reports whether the server has begun to serve clients.
 func serve(
-	ctx context.Context, o daemon.Options, minBytes uint64,
-	monitor func(context.Context, status.Source, *zap.Logger),
+	ctx context.Context, o daemon.Options, minBytes uint64, isReady func(status.Source) bool,
 ) error {
 	defer func() { _ = o.Log.Sync() }() // some lines may still be in memory
 	for _, c := range o.Config.Causes() {
@@ -93,8 +97,9 @@ func serve(
 		return err
 	}
 	tasks.Go(func() { adjustGC(ctx, minBytes) })
-	if monitor != nil {
-		tasks.Go(func() { monitor(ctx, d.Server(), o.Log) })
+	if os.Getenv("NOTIFY_SOCKET") != "" {
+		send := func(message string) { notify(o.Log, message) }
+		tasks.Go(func() { reportStart(ctx, d.Server(), isReady, send) })
 	}
 	if err := d.Run(ctx); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"strings"
@@ -17,9 +18,12 @@ import (
 
 const (
 	readyCheckInterval = 100 * time.Millisecond
-	// quorumPatience is how long the start of a member waits for a quorum. Without a limit,
+	// quorumPatience is how long the start of a member waits for others. Without a limit,
 	// systemctl would block at the first member of a new ensemble, and so would a machine's boot.
 	quorumPatience = 30 * time.Second
+
+	readyButWaiting = systemd.SdNotifyReady + "\nSTATUS=waiting for a quorum"
+	clearStatus     = "STATUS="
 )
 
 // notify sends a message to systemd, if that has started the process.
@@ -29,30 +33,38 @@ func notify(log *zap.Logger, message string) {
 	}
 }
 
-// notifyWhenReady tells systemd when the start of a server is complete.
-func notifyWhenReady(ctx context.Context, s status.Source, log *zap.Logger) {
-	if os.Getenv("NOTIFY_SOCKET") != "" {
-		reportStart(ctx, s, func(message string) { notify(log, message) })
+// reportLongWait sends READY=1 if done has not been called after quorumPatience.
+func reportLongWait(send func(message string)) (done func()) {
+	timer := time.AfterFunc(quorumPatience, func() { send(readyButWaiting) })
+	return func() {
+		if !timer.Stop() {
+			send(clearStatus)
+		}
 	}
 }
 
-// reportStart sends READY=1 when the server serves clients, or after quorumPatience. A member that
-// synchronises with a leader is not ready, however long that takes, until that succeeds or fails.
-func reportStart(ctx context.Context, s status.Source, send func(message string)) {
+// reportStart sends READY=1 when the server serves clients, or after quorumPatience. A transfer of
+// history that is under way by then delays that until it succeeds or fails, however long it takes.
+func reportStart(
+	ctx context.Context, s status.Source, isReady func(status.Source) bool, send func(string),
+) {
 	start, ready := time.Now(), false
-	for !s.Server().Serving {
-		e := s.Ensemble()
-		hasLeader := e != nil && e.State != proto.Looking
-		if !ready && !hasLeader && time.Since(start) >= quorumPatience {
+	var awaited proto.Millis
+	for !isReady(s) {
+		syncStart := cmp.Or(s.Ensemble(), &status.Ensemble{}).SyncStart
+		switch {
+		case time.Since(start) < quorumPatience:
+			awaited = syncStart
+		case !ready && (syncStart == 0 || syncStart != awaited):
 			ready = true
-			send(systemd.SdNotifyReady + "\nSTATUS=waiting for a quorum")
+			send(readyButWaiting)
 		}
 		if !sleep.For(ctx, readyCheckInterval) {
 			return
 		}
 	}
 	if ready {
-		send("STATUS=")
+		send(clearStatus)
 		return
 	}
 	send(systemd.SdNotifyReady)

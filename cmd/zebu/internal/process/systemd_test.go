@@ -16,64 +16,76 @@ import (
 	"zebu/proto"
 )
 
-// startingMember looks for a leader, synchronises with it, and then serves.
-type startingMember struct {
-	status.Source
-	found, serves time.Time
-}
-
-func (m startingMember) Server() status.Server {
-	return status.Server{Serving: !time.Now().Before(m.serves)}
-}
-
-func (m startingMember) Ensemble() *status.Ensemble {
-	if time.Now().Before(m.found) {
-		return &status.Ensemble{State: proto.Looking}
-	}
-	return &status.Ensemble{State: proto.Following}
-}
+const never = time.Hour
 
 func TestReportStart(t *testing.T) {
-	for _, tt := range []struct {
-		found, serves time.Duration
-		want          []string
+	const waits = " READY=1\nSTATUS=waiting for a quorum"
+	for name, tt := range map[string]struct {
+		syncs  []time.Duration // when a synchronisation begins, and replaces the one before
+		serves time.Duration
+		want   []string
 	}{
-		{0, 0, []string{"0s READY=1"}},
-		{time.Second, time.Minute, []string{"1m0s READY=1"}},
-		{time.Minute, time.Minute, []string{"30s READY=1\nSTATUS=waiting for a quorum", "1m0s STATUS="}},
+		"serves at once": {nil, 0, []string{"0s READY=1"}},
+		"long sync":      {[]time.Duration{time.Second}, time.Minute, []string{"1m0s READY=1"}},
+		"late quorum":    {nil, time.Minute, []string{"30s" + waits, "1m0s STATUS="}},
+		"waits for ever": {nil, never, []string{"30s" + waits}},
+		"failing syncs": {
+			[]time.Duration{time.Second, 20 * time.Second, 40 * time.Second, time.Minute},
+			never,
+			[]string{"40s" + waits},
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), never/2)
+			defer cancel()
 			start := time.Now()
 			var got []string
-			member := startingMember{found: start.Add(tt.found), serves: start.Add(tt.serves)}
-			reportStart(t.Context(), member, func(message string) {
+			serves := func(status.Source) bool { return time.Since(start) >= tt.serves }
+			member := syncingMember{start: start, syncs: tt.syncs}
+			reportStart(ctx, member, serves, func(message string) {
 				got = append(got, time.Since(start).String()+" "+message)
 			})
-			assert.Equal(t, tt.want, got)
+			assert.Equal(t, tt.want, got, name)
 		})
 	}
 }
 
-// failingMember finds a leader again and again, but never succeeds in synchronising.
-type failingMember struct{ startingMember }
-
-func (failingMember) Ensemble() *status.Ensemble {
-	if time.Now().Second()%10 == 0 {
-		return &status.Ensemble{State: proto.Looking}
-	}
-	return &status.Ensemble{State: proto.Following}
+// syncingMember always has an elected leader, like a member whose elections take no time.
+type syncingMember struct {
+	status.Source
+	start time.Time
+	syncs []time.Duration
 }
 
-// TestFailingMemberEndsItsStart checks that such a member does not block the boot of its machine.
-func TestFailingMemberEndsItsStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		var got []string
-		member := failingMember{startingMember{serves: time.Now().Add(time.Hour)}}
-		reportStart(ctx, member, func(message string) { got = append(got, message) })
-		assert.Equal(t, []string{"READY=1\nSTATUS=waiting for a quorum"}, got)
-	})
+func (m syncingMember) Ensemble() *status.Ensemble {
+	e := &status.Ensemble{State: proto.Following, Stage: status.Synchronization}
+	for _, at := range m.syncs {
+		if time.Since(m.start) >= at {
+			e.SyncStart = proto.Millis(at.Milliseconds())
+		}
+	}
+	return e
+}
+
+// A member of 'zebu etcd' can wait for etcd to stop, or for its voters, before it has a server.
+func TestReportLongWait(t *testing.T) {
+	for took, want := range map[time.Duration][]string{
+		time.Second: nil,
+		time.Minute: {"30s READY=1\nSTATUS=waiting for a quorum", "1m0s STATUS="},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			var got []string
+			done := reportLongWait(func(message string) {
+				got = append(got, time.Since(start).String()+" "+message)
+			})
+			time.Sleep(took)
+			synctest.Wait()
+			done()
+			time.Sleep(never)
+			assert.Equal(t, want, got)
+		})
+	}
 }
 
 func TestExplainSandbox(t *testing.T) {
