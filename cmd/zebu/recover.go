@@ -27,6 +27,9 @@ Writes missing from this server are lost, for both APIs. All sessions and leases
 terminated. The epoch jumps by 1000, and the etcd revision by 1000000000. Older
 revisions are treated as compacted.
 
+--end-sessions=false keeps sessions and leases, for a planned split of an ensemble.
+If writes were lost, a lock can then have two holders.
+
 The command retains the old files. It refuses to run if the server is running, a
 quorum is available, or a running member has more data. If it is interrupted, run it
 again. See docs/recovery.md.
@@ -38,6 +41,7 @@ func newRecoverCommand() *cobra.Command {
 	var config configFlags
 	var dataDir string
 	var o repair.Options
+	var endSessions bool
 	cmd := &cobra.Command{
 		Use:   "recover [ZOO.CFG | PORT DATADIR]",
 		Short: "Recover from quorum loss or data corruption",
@@ -65,6 +69,7 @@ func newRecoverCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			o.KeepSessions = !endSessions
 			return output.run(cmd, func(ctx context.Context, out *backups.Output) error {
 				return backups.Recover(ctx, cfg, o, out)
 			})
@@ -77,6 +82,7 @@ func newRecoverCommand() *cobra.Command {
 		"accept data loss: keep the membership and use this server's data, even if corrupt")
 	cmd.Flags().BoolVar(&o.AcceptAuthLoss, "accept-auth-loss", false,
 		"also accept losing etcd users and roles, or etcd authentication being disabled")
+	cmd.Flags().BoolVar(&endSessions, "end-sessions", true, "terminate all sessions and leases")
 	cmd.Flags().BoolVarP(&o.DryRun, "dry-run", "n", false, "check and report, but change nothing")
 	output.add(cmd, "text", "")
 	return cmd

@@ -51,6 +51,8 @@ type Options struct {
 
 	EndSessions bool // the first leader then deletes the ephemeral nodes
 	EndLeases   bool
+	// KeepSessions stops [FromSurvivor] from setting EndSessions.
+	KeepSessions bool
 	// Seed distinguishes this ensemble from others that begin with the same data.
 	Seed string
 	// Standalone leaves the origin as it is. Only an ensemble needs a new one, to refuse its old
@@ -73,9 +75,9 @@ type State struct {
 
 // FromSurvivor returns the state with which a server goes on after a loss. rep has replayed the
 // server's whole log, and is changed. o.Epoch is the highest one that the server knows of. All
-// sessions end, and the epoch and the revision jump by their margins.
+// sessions end by default, and the epoch and the revision jump by their margins.
 func FromSurvivor(rep *replica.Replica, keys Keys, o Options) (*State, error) {
-	o.Epoch, o.EndSessions = max(o.Epoch, rep.Applied().Epoch()), true
+	o.Epoch, o.EndSessions = max(o.Epoch, rep.Applied().Epoch()), !o.KeepSessions
 	if keys.Store != nil {
 		if err := ApplyLogged(rep, keys); err != nil {
 			return nil, err

@@ -44,6 +44,8 @@ type Asker func(ctx context.Context, cfg *conf.Config) ([]recovery.Report, error
 type Options struct {
 	DryRun     bool
 	KeepLeases bool
+	// KeepSessions keeps ZooKeeper's sessions, and implies KeepLeases.
+	KeepSessions bool
 	// AcceptLoss goes on with whatever can be read, and keeps the membership.
 	AcceptLoss bool
 	// AcceptAuthLoss also accepts etcd keys that may allow more than the lost ones did.
@@ -67,6 +69,7 @@ type Report struct {
 	Znodes, Ephemerals, Sessions int
 	Keys                         int64
 	Leases                       int
+	KeptSessions                 bool // see [Options].KeepSessions
 	// KeysDiffer says that the etcd keys were found to differ from those of another member.
 	KeysDiffer bool
 	// AcceptedLoss says that the membership stays. Damage and KeysDamage are what was accepted.
@@ -131,11 +134,15 @@ func (j *job) recordEvent(r *Report) error {
 	if r.AcceptedLoss {
 		what = "accepted data loss on this server"
 	}
+	fate := "expired"
+	if r.KeptSessions {
+		fate = "kept"
+	}
 	err := journal.AddToFile(j.cfg.DataDir, journal.Event{
 		Kind: journal.Recovery,
-		Text: fmt.Sprintf("a recovery %s in epoch %d, and expired %s; writes after zxid %v that "+
+		Text: fmt.Sprintf("a recovery %s in epoch %d, and %s %s; writes after zxid %v that "+
 			"only other members had are lost",
-			what, r.NewZxid.Epoch(), journal.Count(r.Sessions, "session"), r.Zxid),
+			what, r.NewZxid.Epoch(), fate, journal.Count(r.Sessions, "session"), r.Zxid),
 	})
 	if err != nil {
 		return err

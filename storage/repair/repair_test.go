@@ -227,3 +227,27 @@ func TestRecoveryLeavesAnEvent(t *testing.T) {
 		t.Errorf("got %+v and the error %v, want one recovery", got, err)
 	}
 }
+
+func TestKeepSessions(t *testing.T) {
+	for _, acceptLoss := range []bool{false, true} {
+		m, killed := newMember(t, false), errors.New("killed")
+		text, err := os.ReadFile(filepath.Join(m.dir, "zoo.cfg"))
+		require.NoError(t, err)
+		m.write("zoo.cfg", strings.Replace(string(text), members, voters, 1))
+		o := Options{AcceptLoss: acceptLoss, KeepSessions: true}
+		o.afterStep = func() error { return killed }
+		_, err = Recover(t.Context(), m.config(), o)
+		require.ErrorIs(t, err, killed)
+		r, err := Recover(t.Context(), m.config(), Options{AcceptLoss: acceptLoss})
+		require.NoError(t, err)
+		assert.True(t, r.KeptSessions, "the first run has decided")
+
+		store, rep, err := m.start()
+		require.NoError(t, err)
+		assert.Equal(t, 1, rep.Sessions().Len())
+		require.NoError(t, store.Close())
+		events, err := journal.ReadFile(m.config().DataDir, journal.Query{})
+		require.NoError(t, err)
+		assert.Contains(t, events[0].Text, "and kept 1 session")
+	}
+}

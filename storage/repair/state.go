@@ -126,12 +126,13 @@ func (s *oldState) close() (err error) {
 func (j *job) newState(old *oldState, answers []recovery.Report) (*newensemble.State, *Report, error) {
 	rep, q := old.Replica, &j.cfg.Quorum
 	r := &Report{
-		Zxid:       rep.Applied(),
-		LastWrite:  datadir.WriteTime(old.store, rep.Applied()),
-		Znodes:     rep.Tree().NodeCount(),
-		Ephemerals: rep.Tree().EphemeralCount(),
-		Sessions:   rep.Sessions().Len(),
-		KeysDiffer: old.Disk.KeysDiffer,
+		Zxid:         rep.Applied(),
+		LastWrite:    datadir.WriteTime(old.store, rep.Applied()),
+		Znodes:       rep.Tree().NodeCount(),
+		Ephemerals:   rep.Tree().EphemeralCount(),
+		Sessions:     rep.Sessions().Len(),
+		KeysDiffer:   old.Disk.KeysDiffer,
+		KeptSessions: j.KeepSessions,
 	}
 	for _, m := range q.Config.Members {
 		if m.ID != q.ServerID {
@@ -150,9 +151,10 @@ func (j *job) newState(old *oldState, answers []recovery.Report) (*newensemble.S
 		}
 	}
 	o := newensemble.Options{
-		Epoch:     j.unusedEpoch(old, answers),
-		EndLeases: !j.KeepLeases,
-		Seed:      rand.Text(),
+		Epoch:        j.unusedEpoch(old, answers),
+		EndLeases:    !j.KeepLeases && !j.KeepSessions,
+		KeepSessions: j.KeepSessions,
+		Seed:         rand.Text(),
 	}
 	if j.AcceptLoss {
 		j.acceptOptions(old, &o, r)

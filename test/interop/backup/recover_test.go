@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -485,4 +486,29 @@ func TestBackupOfSurvivor(t *testing.T) {
 	}
 	start(nodes...)
 	nodes[2].require(map[string]bool{"/logged": true, "etcd logged": true})
+}
+
+func TestRecoverKeepsSessionsOnRequest(t *testing.T) {
+	t.Parallel()
+	nodes := startEnsemble(t)
+	survivor := nodes[0]
+	holder, err := peertest.ConnectRaw(survivor.client, time.Minute)
+	require.NoError(t, err)
+	defer holder.Close()
+	_, err = holder.Create("/lock", "", 1, peertest.OpenACL)
+	require.NoError(t, err)
+	lease, err := survivor.connectEtcd("", "").Grant(timeoutContext(t), 600)
+	require.NoError(t, err)
+	survivor.put("leased", clientv3.WithLease(lease.ID))
+	survivor.create("/logged") // waits until the log of the survivor has the put too
+	killAll(nodes...)
+
+	survivor.recover(0, `"keptSessions": ?false`, "-n", "--output=json")
+	survivor.recover(0, "(?s)Sessions and leases are kept.*two holders", "--end-sessions=false")
+	survivor.ensemble.KeepConfig = true
+	start(survivor)
+	resumed, err := peertest.ResumeRaw(survivor.client, holder)
+	require.NoError(t, err)
+	defer resumed.Close()
+	survivor.require(map[string]bool{"/lock": true, "etcd leased": true})
 }

@@ -52,6 +52,7 @@ func describeRecovery(cfg *conf.Config, r *repair.Report, dryRun bool) ui.Object
 		"sessions":       r.Sessions,
 		"keys":           r.Keys,
 		"leases":         r.Leases,
+		"keptSessions":   r.KeptSessions,
 		"keysDiffer":     r.KeysDiffer,
 		"acceptedLoss":   r.AcceptedLoss,
 		"damage":         r.Damage,
@@ -170,13 +171,20 @@ func printLoss(out *Output, r *repair.Report, hasPeers bool) {
 	if r.KeysDiffer {
 		out.printf("Its etcd keys differ from those of another member, whose version is lost.\n")
 	}
-	out.printf("All sessions are closed, and their ephemeral nodes are deleted.\n")
+	if r.KeptSessions {
+		out.printf("Sessions and leases are kept. If writes are lost, a lock can have two " +
+			"holders:\nrestart all clients in that case.\n")
+	} else {
+		out.printf("All sessions are closed, and their ephemeral nodes are deleted.\n")
+	}
 	out.printf("The epoch jumps by a margin of %d, to %d. Each election adds one, including "+
 		"the first.\n",
 		newensemble.EpochMargin, r.NewZxid.Epoch())
+	if r.Revision > 0 && !r.KeptSessions {
+		out.printf("All leases are revoked, and their keys are deleted.\n")
+	}
 	if r.Revision > 0 {
-		out.printf("All leases are revoked, and their keys are deleted.\n"+
-			"The revision jumps by a margin of %d, to %d. Older revisions count as compacted.\n",
+		out.printf("The revision jumps by a margin of %d, to %d. Older revisions count as compacted.\n",
 			newensemble.RevisionMargin, r.NewRevision)
 	}
 	if len(r.Removed) > 0 {
