@@ -19,7 +19,7 @@ const (
 
 // etcdRunbooks returns the rows for "zebu etcd". In them, a standalone server is a single member.
 func etcdRunbooks() []runbook {
-	rows := slices.Concat(etcdMemberRunbooks, etcdRestoringRunbooks)
+	rows := slices.Concat(etcdMemberRunbooks, etcdRestoringRunbooks, []runbook{hostByHost})
 	for i := range rows {
 		rows[i].name, rows[i].etcd = "etcd-"+rows[i].name, true
 	}

@@ -20,6 +20,7 @@ type runbook struct {
 	size     int      // the number of members at first; one member is a standalone server
 	absent   int      // the id of a member that has never been started
 	settings []string // lines for each zoo.cfg; $home is the member's directory, $admin a port
+	setup    []step   // before the first start
 	steps    []step
 	lost     string // the batches that the runbook may destroy on all members that run in the end
 	waits    waiting

@@ -24,7 +24,7 @@ import (
 type member = peertest.Member
 
 // machines is the number of members that a row can use.
-const machines = 5
+const machines = 6
 
 // site is an ensemble during one row, and what its operator has configured.
 type site struct {
@@ -34,15 +34,19 @@ type site struct {
 	tools        string // a directory with the programs for the operator's commands
 	configs      map[*member]*config
 	leader       *member // the member that led at the last batch of writes
+	side         who     // after a split, the members that the operator looks at; nil before
 	written      string
-	badNames     map[string]bool // the names that checkNames has reported
+	session      *peertest.RawClient // see hold
+	badNames     map[string]bool     // the names that checkNames has reported
 }
 
 // config is what a member gets at its next start.
 type config struct {
-	servers  []int    // the ids in its server lines, or in --initial-cluster
-	settings []string // further lines of zoo.cfg, or further flags
-	admin    string   // a free port for the AdminServer
+	servers   []int       // the ids in its server lines, or in --initial-cluster
+	observers []int       // those of them that are observers
+	relays    map[int]int // the ports through which it reaches the quorum ports of others, by id
+	settings  []string    // further lines of zoo.cfg, or further flags
+	admin     string      // a free port for the AdminServer
 }
 
 // quickZooKeeper returns a ZooKeeper with an archive of its loaded classes. That halves the cost
@@ -83,7 +87,7 @@ func newSite(t *testing.T, h runbook, zooKeeper *peers.Java) *site {
 		require.NoError(t, os.MkdirAll(m.Dir, 0o755))
 	}
 	if s.size > 1 || s.etcd || s.KeepConfig {
-		servers(all, []int{1, 2, 3, 4, 5}[:s.size]...)(s)
+		servers(all, []int{1, 2, 3, 4, 5, 6}[:s.size]...)(s)
 	}
 	programs := map[string]string{"zebu": peertest.Zebu(t).Binary}
 	if s.etcd {
@@ -149,7 +153,7 @@ func (s *site) run(h runbook) outcome {
 	if h.absent != 0 {
 		first = startWithout(present)
 	}
-	for _, do := range append([]step{first, write("a")}, h.steps...) {
+	for _, do := range slices.Concat(h.setup, []step{first, write("a")}, h.steps) {
 		do(s)
 		s.checkNames()
 	}
@@ -173,7 +177,10 @@ func (s *site) launch(m *member) {
 		m.Lines = append(m.Lines, variables.Replace(line))
 	}
 	for _, id := range c.servers {
-		m.Lines = append(m.Lines, serverLine(s.Member(id)))
+		listed := *s.Member(id)
+		listed.Observer = slices.Contains(c.observers, id)
+		listed.QuorumPort = cmp.Or(c.relays[id], listed.QuorumPort)
+		m.Lines = append(m.Lines, serverLine(&listed))
 	}
 	if !s.etcd && len(c.servers) > 0 {
 		require.NoError(s.T, os.MkdirAll(m.DataDir(), 0o755))

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -22,7 +24,11 @@ type who func(*site) []*member
 func all(s *site) []*member { return slices.Clone(s.Members[:s.size]) }
 
 // started selects the members that the operator has started, and not stopped.
-func started(s *site) []*member { return ids(s.Running()...)(s) }
+func started(s *site) []*member {
+	return slices.DeleteFunc(ids(s.Running()...)(s), func(m *member) bool {
+		return s.side != nil && !slices.Contains(s.side(s), m)
+	})
+}
 
 // leader selects the member that led at the last batch of writes.
 func leader(s *site) []*member { return []*member{s.leader} }
@@ -74,13 +80,16 @@ func launch(w who) step {
 // start starts members, and waits until all started members serve.
 func start(w who) step { return sequence(each(w, (*site).launch), awaitService) }
 
-// startWithout starts members that lack others' consent. On zebu, it runs the printed command.
-func startWithout(w who) step {
+// startWithout starts members that lack others' consent. On zebu, it runs the printed command,
+// with the given flags.
+func startWithout(w who, flags ...string) step {
 	return sequence(launch(w), func(s *site) {
 		s.leader = w(s)[0] // until the next write
 		wayOut := s.settle()
 		if s.isZebu {
 			require.NotNil(s.T, wayOut, "zebu names no command")
+			require.NotContains(s.T, s.status(), "--end-sessions")
+			wayOut.command = strings.Join(append([]string{wayOut.command}, flags...), " ")
 			s.follow(*wayOut)
 		}
 	}, awaitService)
@@ -167,6 +176,93 @@ func set(w who, settings ...string) step {
 // servers replaces the server lines, or --initial-cluster, from the next start on.
 func servers(w who, list ...int) step {
 	return each(w, func(s *site, m *member) { s.configs[m].servers = list })
+}
+
+// observers makes these servers observers in the lines of the members, from the next start on.
+func observers(w who, list ...int) step {
+	return each(w, func(s *site, m *member) { s.configs[m].observers = list })
+}
+
+// turnTo makes the operator look only at one side of a split.
+func turnTo(side who) step { return func(s *site) { s.side = side } }
+
+// onZebu takes steps that the peer does not have or need.
+func onZebu(steps ...step) step {
+	return func(s *site) {
+		if s.isZebu {
+			sequence(steps...)(s)
+		}
+	}
+}
+
+func onPeer(steps ...step) step {
+	return func(s *site) {
+		if !s.isZebu {
+			sequence(steps...)(s)
+		}
+	}
+}
+
+// installZooKeeper makes members run ZooKeeper from the next start on, also among zebu's.
+func installZooKeeper(w who) step {
+	return onZebu(each(w, func(s *site, m *member) { m.Factory = peertest.Apache39(s.T) }))
+}
+
+func installZebu(w who) step {
+	return onZebu(each(w, func(s *site, m *member) { m.Factory = peertest.Zebu(s.T) }))
+}
+
+// moveLeader transfers leadership. ZooKeeper has no command for that.
+func moveLeader(to int) step {
+	command := fmt.Sprintf("zebu move-leader --auth digest:super:test --to %d --server ", to)
+	return onZebu(func(s *site) { retry(ids(to), command+s.Member(to).Addr())(s) }, awaitService)
+}
+
+// requireNoService checks that zebu waits, after it has had the time to elect a leader.
+var requireNoService = onZebu(look, each(started, func(s *site, m *member) {
+	require.False(s.T, s.serves(m), "member %v serves", m)
+}))
+
+// visit opens a session, as a health check does.
+func visit(w who) step {
+	return each(w, func(s *site, m *member) {
+		wait.NoError(s.T, "a session", func() error {
+			_, err := s.read(m)
+			return err
+		})
+	})
+}
+
+const heldPath = "/held"
+
+// hold opens a session with an ephemeral znode on a member.
+func hold(w who) step {
+	return each(w, func(s *site, m *member) {
+		var err error
+		s.session, err = peertest.ConnectRaw(m.Addr(), time.Minute)
+		require.NoError(s.T, err)
+		defer s.session.Close() // the connection, not the session
+		_, err = s.session.Create(heldPath, "", 1, peertest.OpenACL)
+		require.NoError(s.T, err)
+	})
+}
+
+// requireHeld resumes that session on each member, and checks that it still has its znode.
+func requireHeld(w who) step {
+	return each(w, func(s *site, m *member) {
+		wait.NoError(s.T, fmt.Sprint("the session on member ", m), func() error {
+			c, err := peertest.ResumeRaw(m.Addr(), s.session)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			_, err = c.Create(heldPath+"/child", "", 0, peertest.OpenACL)
+			if errors.Is(err, proto.ErrNoChildrenForEphemerals) {
+				return nil
+			}
+			return fmt.Errorf("creating a child of the ephemeral znode: %v", err)
+		})
+	})
 }
 
 // newAddress gives stopped members other ports, as if they had moved to other machines.

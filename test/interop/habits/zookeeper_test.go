@@ -34,7 +34,8 @@ const (
 
 func zooKeeperRunbooks() []runbook {
 	return slices.Concat(logDirRunbooks, emptyingRunbooks, copyingRunbooks, restoringRunbooks,
-		cleaningRunbooks, epochRunbooks, resizingRunbooks)
+		cleaningRunbooks, epochRunbooks, resizingRunbooks, installingRunbooks, shrinkingRunbooks,
+		splittingRunbooks)
 }
 
 // alsoStandalone returns a row for an ensemble, and the same row for a standalone server.
