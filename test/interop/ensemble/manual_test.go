@@ -202,7 +202,7 @@ systemctl() {
   case "$*" in
     "start zebu" | "enable --now"*" zebu") zebu server /etc/zebu/zoo.cfg &>>"$OWN/log" & service=$! ;;
     "stop zebu" | "disable --now zebu") kill $service 2>/dev/null; wait ;;
-    "restart zebu") systemctl stop zebu; systemctl start zebu ;;
+    "restart"*" zebu") systemctl stop zebu; systemctl start zebu ;;
     "enable zebu") ;;
     *) false ;;
   esac

@@ -20,8 +20,15 @@ func TestStaticEnsembleGuide(t *testing.T) {
 		"replace-dead-last":   func(all []*machine) []*machine { return replaceByZk4(all, 3, true) },
 		"replace-live-leader": func(all []*machine) []*machine { return replaceByZk4(all, 3, false) },
 		"add":                 addZk4,
-		"remove-live":         func(all []*machine) []*machine { return remove(addZk4(all)) },
-		"add-second-voter":    addSecondVoter,
+		"remove-live": func(all []*machine) []*machine {
+			addZk4(all)
+			all[0].await("zebu move-leader --to 3")
+			rest := remove(all)
+			all[3].run(staticSteps(all[3].t, "Replacing")[0])
+			return rest
+		},
+		"shrink-to-one":    shrinkToOne,
+		"add-second-voter": addSecondVoter,
 		"remove-dead": func(all []*machine) []*machine {
 			all[2].die()
 			return remove(all[:3])
@@ -157,12 +164,26 @@ func add(old []*machine, zk4 *machine) {
 	inTurn(old, edit+restart, func() { awaitServing(old) })
 }
 
-// remove removes the last server.
+// remove deletes the line of the last server.
 func remove(servers []*machine) (rest []*machine) {
 	rest, last := servers[:len(servers)-1], servers[len(servers)-1]
-	last.run(staticSteps(last.t, "Replacing")[0])
 	awaitServing(rest)
 	edit := staticSteps(last.t, "Removing", "4", fmt.Sprint(last.id))[0]
 	inTurn(rest, edit, func() { awaitServing(rest) })
 	return rest
+}
+
+func shrinkToOne(all []*machine) []*machine {
+	steps := parseSteps(section(all[0].t, "operations.md", "Shrinking to one server"))
+	all[0].run("zebu move-leader --to 1")
+	for _, m := range []*machine{all[1], all[2], all[0]} {
+		m.run(steps[0].script)
+	}
+	all[0].await("zebu status | grep -c observer | grep -x 2")
+	awaitServing(all[:3])
+	for _, m := range all[1:3] {
+		m.run(staticSteps(m.t, "Replacing")[0])
+	}
+	all[0].run(steps[1].script)
+	return all[:1]
 }

@@ -1,5 +1,14 @@
 package habits
 
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+)
+
 const (
 	notStandalone = "standaloneEnabled=false"
 	keepSessions  = "--end-sessions=false"
@@ -57,21 +66,55 @@ var splittingRunbooks = []runbook{{
 	name: "split-off-observers",
 	steps: []step{
 		servers(newSide, 1, 2, 3, 4, 5, 6), observers(newSide, 4, 5, 6), start(newSide),
-		hold(ids(4)), write("b"), stop(newSide), observers(newSide), splitOff(4, 5, 6), write("c"),
+		hold(ids(4)), write("b"), stop(ids(4, 6)), visit(oldSide), stop(ids(5)), observers(newSide),
+		splitOff(byGuide, 4, 5, 6), write("c"),
 		turnTo(oldSide), awaitService, visit(oldSide), turnTo(newSide),
 	},
 }, {
 	name: "split-into-three-and-three-voters",
 	size: 6,
 	steps: []step{
-		hold(ids(4)), write("b"), stop(all), splitOff(1, 2, 3), splitOff(4, 5, 6), write("c"),
+		hold(ids(4)), write("b"), stop(all), splitOff(byGuide, 1, 2, 3),
+		splitOff(byStatus, 4, 5, 6), write("c"),
 		turnTo(oldSide), awaitService, visit(oldSide), turnTo(newSide),
 	},
 }}
 
 // splitOff starts stopped members as an ensemble of their own, which must still have the session.
-func splitOff(list ...int) step {
+func splitOff(start func(who) step, list ...int) step {
 	side := ids(list...)
-	return sequence(turnTo(side), servers(side, list...), startWithout(side, keepSessions),
-		requireHeld(side))
+	return sequence(turnTo(side), servers(side, list...), start(side), requireHeld(side))
+}
+
+// byStatus finds that the members wait, and adds the flag to the command in "zebu status".
+func byStatus(side who) step { return startWithout(side, keepSessions) }
+
+// byGuide recovers the member with the highest zxid before any of them starts.
+func byGuide(side who) step {
+	const command = acceptLoss + " " + keepSessions + " --config zoo.cfg"
+	return sequence(onPeer(start(side)), onZebu(func(s *site) {
+		zxids := map[*member]uint64{}
+		for _, m := range side(s) {
+			s.editServerLines(m)
+			out, err := s.shell(m, command+` --dry-run | sed -n 's/^State: *zxid \(\w*\).*/\1/p'`)
+			require.NoError(s.T, err)
+			zxids[m], err = strconv.ParseUint(strings.TrimSpace(out), 0, 64)
+			require.NoError(s.T, err)
+		}
+		members := side(s)
+		slices.SortFunc(members, func(a, b *member) int { return cmp.Compare(zxids[b], zxids[a]) })
+		sh(ids(members[0].ID), command)(s)
+		for _, m := range members {
+			launch(ids(m.ID))(s)
+		}
+	}, awaitService))
+}
+
+// editServerLines writes the server lines of a stopped member, which launch does only at a start.
+func (s *site) editServerLines(m *member) {
+	script := `sed -i '/^server\./d' zoo.cfg`
+	for _, id := range s.configs[m].servers {
+		script += "; echo '" + serverLine(s.Member(id)) + "' >>zoo.cfg"
+	}
+	sh(ids(m.ID), script)(s)
 }

@@ -113,6 +113,24 @@ func TestBitnamiZooKeeperGrows(t *testing.T) {
 // TestBitnamiZooKeeperShrinksToOne follows docs/reference/charts.md#zookeeper.
 func TestBitnamiZooKeeperShrinksToOne(t *testing.T) {
 	level.NeedLong(t)
+	r := newRelease(t, zooKeeperChart13(), 3)
+	r.apply()
+	r.writeData()
+	r.extraEnv = []string{"ZOO_CFG_standaloneEnabled=false"}
+	for i := 1; i < r.replicas; i++ {
+		r.extraEnv = append(r.extraEnv,
+			fmt.Sprintf("ZOO_CFG_server_%d=%s:2888:3888:observer;2181", i+1, podHost(i)))
+	}
+	r.upgrade(3)
+	r.awaitData()
+	r.extraEnv = nil
+	r.upgrade(1)
+	r.awaitData()
+}
+
+// The same page has the way out for a pod that has lost its voters without that step.
+func TestBitnamiZooKeeperRecoversAsOne(t *testing.T) {
+	level.NeedLong(t)
 	for name, c := range map[string]chart{"13": zooKeeperChart13(), "SigNoz": sigNozChart()} {
 		t.Run(name, func(t *testing.T) {
 			r := newRelease(t, c, 2)
