@@ -190,6 +190,29 @@ func TestFirstStartNamesMissingServers(t *testing.T) {
 	}
 }
 
+// A leader that waits for consent sends nothing to its followers, and they send nothing to it.
+func TestWaitForConsentBlamesNoNetwork(t *testing.T) {
+	level.NeedAll(t)
+	memnet.Test(t, func(t *testing.T) {
+		old := hangingConfigs(t, 4)
+		leader, others := startHangingMembers(t, old)
+		zktest.Dial(t, leader).Connect(zktest.LongSession)
+		for _, s := range append(others, leader) {
+			require.NoError(t, s.stop())
+		}
+		var warnings []func() string
+		for i, cfg := range hangingConfigs(t, 2, "initLimit=2") {
+			cfg.DataDir, cfg.DataLogDir = old[i].DataDir, old[i].DataLogDir
+			_, take := startWithWarnings(t, cfg)
+			warnings = append(warnings, take)
+		}
+		time.Sleep(time.Minute)
+		text := warnings[0]() + warnings[1]()
+		assert.Contains(t, text, "start the missing servers with their data: 3,4")
+		assert.NotRegexp(t, blamesNetwork, text)
+	})
+}
+
 // An empty server that has heard of data is no part of a first start.
 func TestLateMemberReportsNoFirstStart(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {

@@ -20,6 +20,7 @@ var shrinkingRunbooks = []runbook{{
 	name: "shrink-4-to-3-while-a-host-fails",
 	size: 4,
 	steps: []step{
+		onPeer(stop(ids(4)), restart(ids(1, 2, 3)), start(ids(4))), // member 3 then leads
 		moveLeader(3), hold(ids(3)), servers(ids(1, 2, 3), 1, 2, 3),
 		restart(ids(1)), stop(ids(2)), awaitService, write("b"), relaunch(ids(3)),
 		turnTo(ids(1, 3)), awaitService, stop(ids(4)), awaitService, requireHeld(started),
