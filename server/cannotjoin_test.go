@@ -176,7 +176,7 @@ func TestFirstStartNamesMissingServers(t *testing.T) {
 					text := warnings[j]()
 					assert.Equal(t, 1, strings.Count(text, "needs all voters"), text)
 					assert.Contains(t, text, "needs all voters: start "+missing[i])
-					assert.NotRegexp(t, blamesNetwork, text)
+					assert.NotRegexp(t, blamesNetwork+"|No quorum", text)
 					assert.Zero(t, s.Ensemble().SyncStart)
 				}
 			}
@@ -213,6 +213,26 @@ func TestWaitForConsentBlamesNoNetwork(t *testing.T) {
 	})
 }
 
+// A leader that serves is not waiting for anybody, even if its link has never carried a packet.
+func TestMemberBlamesLinkToServingLeader(t *testing.T) {
+	level.NeedAll(t)
+	memnet.Test(t, func(t *testing.T) {
+		configs := afterFirstStart(t, hangingConfigs(t, 3, "initLimit=2")...)
+		var firewall zktest.Gate
+		for id := proto.ServerID(2); id <= 3; id++ {
+			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
+			*port = startRelay(t, *port, func([]byte) { firewall.Pass() })
+		}
+		firewall.Close(t)
+		startHangingMembers(t, configs[1:])
+		_, warnings := startWithWarnings(t, configs[0])
+		time.Sleep(10 * time.Second)
+		text := warnings()
+		assert.Contains(t, text, "cannot join elected leader")
+		assert.NotContains(t, text, "waiting for other servers")
+	})
+}
+
 // An empty server that has heard of data is no part of a first start.
 func TestLateMemberReportsNoFirstStart(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
@@ -227,7 +247,7 @@ func TestLateMemberReportsNoFirstStart(t *testing.T) {
 // Only a transfer of history may delay the notification of systemd.
 func TestMemberReportsItsSync(t *testing.T) {
 	memnet.Test(t, func(t *testing.T) {
-		configs := afterFirstStart(t, hangingConfigs(t, 3)...)
+		configs := afterFirstStart(t, hangingConfigs(t, 3, "initLimit=2")...)
 		var acks zktest.Gate
 		for id := proto.ServerID(2); id <= 3; id++ {
 			port := &configs[0].Quorum.Config.Member(id).Addrs[0].Quorum
@@ -240,10 +260,14 @@ func TestMemberReportsItsSync(t *testing.T) {
 		resume := acks.Close(t)
 		startHangingMembers(t, configs[1:])
 		s := startHanging(t, configs[0])
-		wait.Until(t, "the sync", func() bool {
-			e := s.Ensemble()
-			return e != nil && e.SyncStart != 0
-		})
+		var last proto.Millis
+		for range 2 { // the first one times out
+			wait.Until(t, "a sync", func() bool {
+				e := s.Ensemble()
+				return e != nil && e.SyncStart > last
+			})
+			last = s.Ensemble().SyncStart
+		}
 		resume()
 		wait.Until(t, "service", func() bool { return s.Server.Server().Serving })
 		assert.Zero(t, s.Ensemble().SyncStart)

@@ -134,12 +134,15 @@ const (
 	down       absence = "down"
 	silent     absence = "down or partitioned"
 	notVoting  absence = "not voting, or unable to reach this server"
+	waiting    absence = "waiting for other servers"
 	ahead      absence = "ahead of this server, but also without a quorum"
 	weightless absence = "ahead of this server, but unable to lead with weight 0"
 )
 
 func (s *Set) whyUnreachable(id proto.ServerID) absence {
 	switch {
+	case !s.member.IsUnresponsive(id) && s.member.MissingConsent() != "":
+		return waiting // it avoids this server, which has failed to lead
 	case !s.member.IsUnresponsive(id):
 		return notVoting
 	case s.contactOf(id).refuses:
@@ -162,7 +165,7 @@ func describeObstacle(
 		servers[why] = append(servers[why], id)
 	}
 	var parts []string
-	for _, why := range []absence{down, silent, notVoting, ahead, weightless} {
+	for _, why := range []absence{down, silent, notVoting, waiting, ahead, weightless} {
 		if ids := servers[why]; len(ids) == 1 {
 			parts = append(parts, journal.NameServers(ids)+" is "+string(why))
 		} else if len(ids) > 1 {
@@ -170,7 +173,7 @@ func describeObstacle(
 		}
 	}
 	switch {
-	case servers[down] != nil:
+	case servers[down] != nil, len(servers) == 1 && servers[waiting] != nil:
 		advice = "Start the missing servers"
 	case len(servers) == 1 && servers[weightless] != nil:
 		advice = "A weight change was interrupted; see docs/recovery.md#no-leader"
