@@ -60,14 +60,16 @@ func shrinkToOne(others ...int) []step {
 	}
 }
 
-var oldSide, newSide = ids(1, 2, 3), ids(4, 5, 6)
+var oldSide, newSide, bothSides = ids(1, 2, 3), ids(4, 5, 6), ids(1, 2, 3, 4, 5, 6)
 
 // These rows follow "Moving Kafka to its own ensemble" in docs/kafka.md.
 var splittingRunbooks = []runbook{{
 	name: "split-off-observers",
 	steps: []step{
-		servers(newSide, 1, 2, 3, 4, 5, 6), observers(newSide, 4, 5, 6), start(newSide),
-		hold(ids(4)), write("b"), stop(ids(4, 6)), visit(oldSide), stop(ids(5)), observers(newSide),
+		servers(bothSides, 1, 2, 3, 4, 5, 6), observers(bothSides, 4, 5, 6),
+		inTurn(oldSide, restart), start(newSide), hold(ids(4)),
+		servers(oldSide, 1, 2, 3), inTurn(oldSide, restart), requireHeld(newSide), write("b"),
+		stop(ids(4, 6)), visit(oldSide), stop(ids(5)), observers(newSide),
 		splitOff(byGuide, 4, 5, 6), write("c"),
 		turnTo(oldSide), awaitService, visit(oldSide), turnTo(newSide),
 	},
