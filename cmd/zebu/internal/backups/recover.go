@@ -184,7 +184,8 @@ func printLoss(out *Output, r *repair.Report, hasPeers bool) {
 		out.printf("All leases are revoked, and their keys are deleted.\n")
 	}
 	if r.Revision > 0 {
-		out.printf("The revision jumps by a margin of %d, to %d. Older revisions count as compacted.\n",
+		out.printf("The revision jumps by a margin of %d, to %d. Older revisions count "+
+			"as compacted.\n",
 			newensemble.RevisionMargin, r.NewRevision)
 	}
 	if len(r.Removed) > 0 {
