@@ -13,10 +13,15 @@ type Rule struct {
 	Groups  []Group          `json:"groups,omitempty"`
 	Weights []Weight         `json:"weights,omitempty"`
 	Version proto.Zxid       `json:"version,omitempty"` // of the configuration
+	// Standalone says that the only voter was a standalone server. It may continue its history
+	// without entering an epoch.
+	Standalone bool `json:"standalone,omitempty"`
 }
 
 // Rule returns the part of c that defines its quorums.
-func (c *Config) Rule() Rule { return Rule{c.Voters().IDs(), c.Groups, c.Weights, c.Version} }
+func (c *Config) Rule() Rule {
+	return Rule{Voters: c.Voters().IDs(), Groups: c.Groups, Weights: c.Weights, Version: c.Version}
+}
 
 // Verifier returns the quorums of r.
 func (r Rule) Verifier() Verifier {

@@ -67,9 +67,9 @@ func (e *elector) earlierRules() quorum.Lineage {
 	l, c := e.voter.Lineage(), e.Config()
 	hasReached := c.Version <= max(e.r.LastLogged(), proto.MakeZxid(e.current, 0))
 	switch {
-	case l == nil && e.current == 0 && e.r.LastLogged() > 0:
+	case l == nil && e.wasStandalone():
 		// Until this member enters an epoch, it can return to standalone mode and take more writes.
-		return quorum.Lineage{{Voters: []proto.ServerID{e.o.ID}}}
+		return quorum.Lineage{{Voters: []proto.ServerID{e.o.ID}, Standalone: true}}
 	case !e.o.Reconfig || !hasReached || !l.LeadsTo(c):
 		return l
 	case l != nil && e.isReconfigured():
@@ -77,6 +77,12 @@ func (e *elector) earlierRules() quorum.Lineage {
 		return quorum.Lineage{c.Rule()}
 	}
 	return nil
+}
+
+// wasStandalone reports whether this member has a history that no other server has written.
+func (e *elector) wasStandalone() bool {
+	wasAlone := e.current == 0 || e.voter.Saved().LastVoters == quorum.FormatIDs(e.o.ID)
+	return wasAlone && e.r.LastLogged() > 0 && !e.r.opt.AllEtcd
 }
 
 // introduce tells a leader what to send to a learner, if p is the first packet of its link.

@@ -116,7 +116,8 @@ func TestOlderObserverPreventsKeysAndAnID(t *testing.T) {
 func TestObserverWithoutALineRemovesKeys(t *testing.T) {
 	old := proto.ServerID(4)
 	e := servingCluster(t, "vvv", withKeysExcept(&old), func(o *nodeOptions) {
-		if o.Reconfig = false; o.ID == old {
+		o.Reconfig = false
+		if o.ID == old {
 			o.Committed = configWith(t, "vvvo")
 		}
 	})

@@ -23,7 +23,7 @@ type Succession struct {
 // consent is what a leader has learnt about its [Succession], beyond the answers of its voters.
 type consent struct {
 	// kept are the servers that have entered an earlier epoch, and still have that history. A former
-	// standalone server has no epoch, and counts if it has exactly the leader's history. Between its
+	// standalone server without an epoch counts if it has exactly the leader's history. Between its
 	// first packet and ACKEPOCH, any server with an accepted epoch counts.
 	kept         quorum.Set
 	observers    quorum.Set // have reported their accepted epochs
@@ -53,15 +53,16 @@ func (c *consent) recordInfo(p *peer, accepted proto.Epoch) {
 // like one with its data.
 const forgotNothing = "\x02"
 
-// recordAckEpoch handles the ACKEPOCH of a learner that is not ahead of the leader, whose history
-// ends at last.
-func (c *consent) recordAckEpoch(p *peer, suffix []byte, last proto.Zxid) {
+// recordConsent handles the ACKEPOCH of a learner that is not ahead of the leader.
+func (l *Leader) recordConsent(p *peer, suffix []byte) {
+	c, last := &l.consent, l.o.Last
 	c.kept.Remove(p.id)
 	switch {
 	case p.last == -1:
 		c.abstainers.Add(p.id)
 	case p.currentEpoch == -1: // it had accepted this epoch before
 	case p.observer && !p.durable:
+	case p.id == l.o.Succession.standalone() && p.last > last: // all its writes are committed
 	default:
 		if p.observer {
 			c.observerAcks.Add(p.id)
@@ -70,6 +71,14 @@ func (c *consent) recordAckEpoch(p *peer, suffix []byte, last proto.Zxid) {
 			c.kept.Add(p.id)
 		}
 	}
+}
+
+// standalone returns the standalone server from which the ensemble is growing, or NoServer.
+func (s *Succession) standalone() proto.ServerID {
+	if len(s.Earlier) == 0 || !s.Earlier[0].Standalone || len(s.Earlier[0].Voters) != 1 {
+		return proto.NoServer
+	}
+	return s.Earlier[0].Voters[0]
 }
 
 // hasOnlyEpoch follows the epoch in the ACKEPOCH of a server that has entered an epoch, but has no
@@ -100,8 +109,7 @@ func (l *Leader) missingConsent(accepting quorum.Set) string {
 	}
 	for i, rule := range s.Earlier {
 		v, rest := rule.Verifier(), rule.Without(kept)
-		// No ensemble has written the data. The first rule is then that of a standalone server.
-		isFirstStart := s.IsEmpty || (i > 0 && l.o.Last.Epoch() == 0)
+		isFirstStart := s.IsEmpty || (i > 0 && s.standalone() != proto.NoServer)
 		switch {
 		case l.hasQuorum(v, kept):
 		case v.HasQuorum(present) && !v.HasQuorum(rest): // every quorum has one with its data

@@ -108,6 +108,7 @@ func TestConsentWhileAStandaloneServerGrows(t *testing.T) {
 		o := LeaderOptions{ID: 1, Last: last, Log: NewCommitLog(0), Timing: playedTiming}
 		o.Committed = testConfig(c.earlier[len(c.earlier)-1].Voters, nil, 0)
 		o.Succession.Earlier = c.earlier
+		c.earlier[0].Standalone = len(c.earlier[0].Voters) == 1
 		l := NewLeader(o, 0)
 		for id := range c.learners {
 			l.LinkUp(id)

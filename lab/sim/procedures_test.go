@@ -21,13 +21,16 @@ import (
 )
 
 // procedures are the ordinary edits of static server lines. Each word has the ids of the voters of
-// one step, and after a plus sign those of the observers. An s stands for a standalone server.
+// one step, and after a plus sign those of the observers.
+// An s stands for a standalone server, and rs for one that has been restored.
 var procedures = map[string]string{
 	"standalone-2":  "1s 12",
 	"standalone-3":  "1s 123",
 	"standalone-3h": "3s 123",
 	"standalone-4":  "1s 1234",
 	"standalone-5":  "1s 12345",
+	"standalone-3r": "1rs 123",
+	"standalone-5r": "1rs 12345",
 	"standalone-3+": "1s 123+4",
 	"grow-1-2":      "1 12",
 	"grow-1-3":      "1 123",
@@ -215,7 +218,8 @@ func newProcedure(t testing.TB, name string) *procedure {
 	p.Start()
 	if isStandalone(steps[0]) {
 		p.config, p.words = p.linesOf(steps[0]), strings.Split(name, "/")
-		p.writeStandalone(p.host(idsIn(steps[0]).IDs()[0]))
+		epoch := proto.Epoch(strings.Count(steps[0], "r"))
+		p.writeStandalone(p.host(idsIn(steps[0]).IDs()[0]), epoch)
 		return p
 	}
 	voters, observers, _ := strings.Cut(steps[0], "+")

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,8 +12,9 @@ import (
 )
 
 // writeStandalone runs a stopped server standalone. One session changes a znode that the model does
-// not have, and closes. The checkers take the result for committed.
-func (s *script) writeStandalone(h *Host) {
+// not have, and closes. The checkers take the result for committed. A new history begins in
+// firstEpoch, which is 0 unless it has been restored.
+func (s *script) writeStandalone(h *Host, firstEpoch proto.Epoch) {
 	t := s.t
 	require.NoError(t, h.open(h.disk))
 	h.history.Member, h.history.Replayed = false, nil
@@ -20,6 +22,13 @@ func (s *script) writeStandalone(h *Host) {
 	require.NoError(t, err)
 	r, conn := found.Replica, &replica.Conn{}
 	before := r.Applied()
+	if before == 0 && firstEpoch > 0 {
+		z := proto.MakeZxid(firstEpoch, 1)
+		hdr := proto.TxnHeader{ClientID: 1, Zxid: z, Type: proto.OpCloseSession}
+		var b storage.Batch
+		b.Add(z, hdr.Append(nil))
+		require.NoError(t, errors.Join(h.store.Log().Append(&b), r.Replay(&hdr, nil), r.Lead()))
+	}
 	commit := func(plan func()) {
 		var b storage.Batch
 		r.LendLog(&b)
@@ -31,7 +40,8 @@ func (s *script) writeStandalone(h *Host) {
 	}
 	set := proto.SetDataRequest{Path: proto.SystemPath, Data: []byte("x"), Version: -1}
 	commit(func() { r.Connect(conn, &proto.ConnectRequest{Timeout: 4000}, h.mono()) })
-	commit(func() { r.Submit(conn, &replica.Request{Xid: 1, Op: proto.OpSetData, Body: set.Append(nil)}) })
+	write := &replica.Request{Xid: 1, Op: proto.OpSetData, Body: set.Append(nil)}
+	commit(func() { r.Submit(conn, write) })
 	commit(func() { r.Submit(conn, &replica.Request{Xid: 2, Op: proto.OpCloseSession}) })
 	_, err = h.store.WriteSnapshot(r.Image())
 	require.NoError(t, err)
@@ -48,14 +58,16 @@ func (s *script) writeStandalone(h *Host) {
 // not. It continues standalone, and the second attempt must keep those writes.
 func standaloneServerIsRolledBack(t testing.TB) {
 	needsNewEnsemble(t)
-	for _, c := range []struct{ voters, entered int }{{3, 1}, {3, 2}, {5, 2}, {5, 3}} {
+	for variant := range variants(t, 8) {
+		c := []struct{ voters, entered int }{{3, 2}, {3, 1}, {5, 2}, {5, 3}}[variant%4]
+		epoch := proto.Epoch(variant / 4)
 		all := list(1, 2, 3, 4, 5)[:c.voters]
 		s := site{script: newStoppedScript(t, 1, func(o *Options) {
 			o.Voters, o.SnapSync = c.voters, true // the model lacks the standalone transactions
 		})}
 		s.off(all...)
 		s.Start()
-		s.writeStandalone(s.host(1))
+		s.writeStandalone(s.host(1), epoch)
 		added := all[1 : 1+c.entered]
 		s.hooks.sending = func(h *Host, p *proto.QuorumPacket) {
 			if p.Type == proto.PacketAck {
@@ -67,11 +79,11 @@ func standaloneServerIsRolledBack(t testing.TB) {
 		s.hooks.sending = nil
 		for _, id := range added {
 			s.Heal(s.host(id).node, s.host(1).node)
-			require.Positive(t, s.host(id).entered)
+			require.Greater(t, s.host(id).entered, epoch)
 		}
-		require.Zero(t, s.host(1).entered)
+		require.Equal(t, epoch, s.host(1).entered)
 
-		s.writeStandalone(s.host(1))
+		s.writeStandalone(s.host(1), epoch)
 		s.run(all, all[1:]...)
 		s.run(all, 1)
 		if s.newestLeader() == nil {

@@ -8,7 +8,7 @@ func init() {
 		bug("StandaloneHasNoConsent", "a growing standalone server counts like an empty one",
 			never(leader, `(last > 0 && p.last == last)`)),
 		bug("StandaloneNotAsked", "added servers erase what a standalone server has written since",
-			never(member, `l == nil && e.current == 0 && e.r.LastLogged() > 0`)),
+			never(member, `l == nil && e.wasStandalone()`)),
 		bug("WipedVoterRevivesHalf", "a wiped member elects the half that a recovery has replaced",
 			always("replica/internal/eligibility/lineage.go", `l[0].Verifier().HasQuorum(witnesses)`)))
 	addBug("zab", "TestLeaderNeedsTheConsentOfEachEarlierRule", "WipedVoterConsents",
