@@ -170,9 +170,9 @@ func (s *server) stop() {
 	require.NoError(s, s.h.Store.Close())
 }
 
-// run starts the server, does the steps, and stops it. A step is "snapshot", "znode", "acl" or
-// "session" for a transaction of ZooKeeper, "epoch" for one that begins an epoch, "signed" for a put
-// by a user, or one of etcdRequest.
+// run starts the server, does the steps, and stops it. A step is "snapshot", "znode", "acl",
+// "child" or "session" for a transaction of ZooKeeper, "epoch" for one that begins an epoch, "signed"
+// for a put by a user, or one of etcdRequest.
 func (s *server) run(steps ...string) {
 	s.Helper()
 	require.Empty(s, s.start())
@@ -226,6 +226,10 @@ func transaction(t *testing.T, z proto.Zxid, step string) (*proto.TxnHeader, []b
 	if step == "acl" {
 		set := proto.SetACLTxn{Path: proto.ConfigPath, ACL: []proto.ACL{{Perms: 1}}}
 		return &proto.TxnHeader{Zxid: z, Type: proto.OpSetACL}, set.Append(nil)
+	}
+	if step == "child" {
+		create := proto.CreateTxn{Path: proto.ConfigPath + "/a", ParentCVersion: 1}
+		return &proto.TxnHeader{Zxid: z, Type: proto.OpCreate}, create.Append(nil)
 	}
 	if step == "session" || step == "epoch" {
 		hdr := &proto.TxnHeader{ClientID: proto.SessionID(z), Zxid: z, Type: proto.OpCreateSession}

@@ -4,7 +4,6 @@ import (
 	"go.uber.org/zap"
 
 	"zebu/proto"
-	"zebu/quorum"
 	"zebu/replica"
 )
 
@@ -16,15 +15,14 @@ import (
 // isTrial reports whether a member has recovered the intact history of a standalone server, in which
 // no client has written anything.
 func (r *recoverer) isTrial() (bool, error) {
-	rep, self := r.Replica, quorum.FormatIDs(r.h.Replica.ServerID)
-	wasStandalone := r.Disk.CurrentEpoch == 0 && r.Disk.VotingRecord.LastVoters == self
-	hasOnlySessions := rep.Applied() > 0 && !rep.HasContent() && r.BadKeys == nil
-	if !r.h.hasPeers() || !wasStandalone || !hasOnlySessions {
+	rep := r.Replica
+	wasStandalone := r.Disk.CurrentEpoch == 0 && rep.Applied() > 0 // members write only in an epoch
+	if !r.h.hasPeers() || !wasStandalone || rep.HasContent() || r.BadKeys != nil {
 		return false, nil
 	}
-	var config proto.Stat // on a standalone server, only an administrator changes this znode
+	var config proto.Stat // on a standalone server, only a client changes this znode
 	rep.Tree().Stat(rep.Tree().Lookup(proto.ConfigPath), &config)
-	if config.Mzxid != 0 || config.Aversion >= 0 {
+	if config.Mzxid != 0 || config.Pzxid != 0 || config.Aversion >= 0 {
 		return false, nil
 	}
 	if r.Keys != nil {

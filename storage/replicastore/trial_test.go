@@ -14,6 +14,13 @@ import (
 )
 
 func TestNewMemberSetsAsideOnlyTheSessionsOfAStandaloneServer(t *testing.T) {
+	loseKeys := func(s *server) {
+		s.purge()
+		s.remove("etcd")
+	}
+	writeFirstEpoch := func(s *server) {
+		require.NoError(s, os.WriteFile(s.path("acceptedEpoch"), []byte("0"), 0o600))
+	}
 	for name, c := range map[string]struct {
 		steps      string
 		offBefore  bool // the etcd API
@@ -31,12 +38,11 @@ func TestNewMemberSetsAsideOnlyTheSessionsOfAStandaloneServer(t *testing.T) {
 		"a key":                        {steps: "a snapshot session"},
 		"a key, with etcd off":         {steps: "a snapshot session", offNow: true},
 		"no logs, with etcd off":       {steps: "a snapshot session snapshot", offNow: true, then: (*server).purge},
-		"lost keys":                    {steps: "a snapshot session snapshot", then: func(s *server) { s.purge(); s.remove("etcd") }},
+		"lost keys":                    {steps: "a snapshot session snapshot", then: loseKeys},
 		"a member's sessions":          {steps: "epoch session"},
 		"the only member":              {steps: "session", then: func(s *server) { s.alone = true }},
-		"received from the leader": {steps: "session", then: func(s *server) {
-			require.NoError(s, os.WriteFile(s.path("acceptedEpoch"), []byte("1"), 0o600))
-		}},
+		"ZooKeeper has waited there":   {steps: "session", then: writeFirstEpoch, isSetAside: true},
+		"a child of the configuration": {steps: "session child"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +83,8 @@ func TestPowerCutWhileATrialIsSetAside(t *testing.T) {
 		return err
 	}
 	c.Check = func(powercut.State) {
-		if states++; !level.Long() && states%16 != 0 {
+		states++
+		if !level.Long() && states%16 != 0 {
 			return
 		}
 		err := s.recover()
