@@ -29,7 +29,7 @@ func EtcdDir(cfg *conf.Config) string {
 // the error with which the start would fail. If a member would start but not vote, problem says
 // why. If a server is running, the error wraps [vfs.ErrLocked].
 func Check(cfg *conf.Config) (problem string, err error) {
-	if hasOtherVoters(cfg) && lacksLogVolume(cfg, vfs.OS) {
+	if canResync(cfg, vfs.OS) && lacksLogVolume(cfg, vfs.OS) {
 		return DamageProblem(logVolumeProblem(cfg)) + ". " + WaitAdvice(cfg), nil
 	}
 	opt := StorageOptions(cfg, zap.NewNop())

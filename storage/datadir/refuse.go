@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"zebu/conf"
@@ -27,8 +28,9 @@ func OpenForStart(cfg *conf.Config, opt storage.Options, disk vfs.FS) (*storage.
 	voters, err := DroppedVoters(cfg, store)
 	if err == nil && voters != "" {
 		err = fmt.Errorf("this data belongs to an ensemble with the voters %s, but the "+
-			"configuration has no other server. Restore the server lines. If the other servers "+
-			"are gone for good, or this is a copy, run: %s", voters, AcceptLossCommand(cfg))
+			"configuration has no other server. Restore the server lines; to shrink, see "+
+			"docs/operations.md#shrinking-to-one-server. If the other servers are gone for "+
+			"good, or this is a copy, run: %s", voters, AcceptLossCommand(cfg))
 	}
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
@@ -50,13 +52,13 @@ func DroppedVoters(cfg *conf.Config, store *storage.Store) (string, error) {
 }
 
 // checkLogVolume handles snapshots that ZooKeeper may have continued, if their log directory does
-// not exist. A member with other voters will resync, and any other server is refused. It must run
-// before the store creates that directory, whose absence is the only evidence.
+// not exist. A server that cannot resync is refused. This must run before the store creates that
+// directory, whose absence is the only evidence.
 func checkLogVolume(cfg *conf.Config, opt storage.Options, disk vfs.FS) error {
 	switch {
 	case !lacksLogVolume(cfg, disk):
 		return nil
-	case hasOtherVoters(cfg):
+	case canResync(cfg, disk):
 		return storage.RecordLostLogs(opt)
 	}
 	return errors.New(logVolumeProblem(cfg) + ". If there are no logs, create that directory " +
@@ -74,7 +76,10 @@ func logVolumeProblem(cfg *conf.Config) string {
 		"missing. Mount the volume of dataLogDir", filenames.Dir(cfg.DataLogDir))
 }
 
-func hasOtherVoters(cfg *conf.Config) bool {
+// canResync reports whether other voters may have the history. They do not if this server has never
+// been a member, as when an ensemble is seeded with a snapshot.
+func canResync(cfg *conf.Config, disk vfs.FS) bool {
+	_, err := disk.Stat(filepath.Join(filenames.Dir(cfg.DataDir), filenames.AcceptedEpoch))
 	isOther := func(id proto.ServerID) bool { return id != cfg.Quorum.ServerID }
-	return cfg.Distributed() && slices.ContainsFunc(cfg.Quorum.Config.Voters().IDs(), isOther)
+	return err == nil && slices.ContainsFunc(cfg.Quorum.Config.Voters().IDs(), isOther)
 }

@@ -80,14 +80,17 @@ func TestMemberWithoutLogVolumeAbstainsUntilItHasLogs(t *testing.T) {
 			filenames.HistoryEndCopy: historyend.Mark{State: historyend.Closed}.Append(nil),
 		},
 		"ZooKeeper after zebu": {
-			"acceptedEpoch": []byte("2"), "copy.acceptedEpoch.1": nil,
-			"currentEpoch": []byte("2"), "copy.currentEpoch.1": nil,
+			"acceptedEpoch":        []byte("2"),
+			"copy.acceptedEpoch.1": nil,
+			"currentEpoch":         []byte("2"),
+			"copy.currentEpoch.1":  nil,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := withoutLogVolume(t, twoVoters)
 			for name, content := range files {
-				require.NoError(t, os.WriteFile(filepath.Join(filenames.Dir(cfg.DataDir), name), content, 0o600))
+				path := filepath.Join(filenames.Dir(cfg.DataDir), name)
+				require.NoError(t, os.WriteFile(path, content, 0o600))
 			}
 			for range 3 { // the first start creates the directory
 				assert.Regexp(t, "does not vote.*(?i:mount)", must.Get(Check(cfg))(t))
@@ -106,9 +109,13 @@ func TestMemberWithoutLogVolumeAbstainsUntilItHasLogs(t *testing.T) {
 	}
 }
 
-func TestSoleVoterNeedsItsLogVolume(t *testing.T) {
+func TestServerThatCannotResyncNeedsItsLogVolume(t *testing.T) {
+	assert.ErrorContains(t, startError(withoutLogVolume(t, twoVoters)), "create that directory", "a seed")
 	for _, lines := range []string{"server.1=127.0.0.1:1:2", twoVoters + ":observer"} {
-		assert.ErrorContains(t, startError(withoutLogVolume(t, lines)), "Mount the volume")
+		cfg := withoutLogVolume(t, lines)
+		path := filepath.Join(filenames.Dir(cfg.DataDir), filenames.AcceptedEpoch)
+		require.NoError(t, os.WriteFile(path, []byte("2"), 0o600))
+		assert.ErrorContains(t, startError(cfg), "Mount the volume")
 	}
 }
 

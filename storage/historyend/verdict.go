@@ -117,6 +117,9 @@ func (f Facts) showsEnd() bool {
 	return f.End.State == Missing && f.Copy.State == Missing
 }
 
+// HadLogs begins the explanation of [LogsLost].
+const HadLogs = "there were transaction logs"
+
 // Explain returns what is wrong with a history whose logs belong in logDir, or "" if it is complete.
 func (v Verdict) Explain(f Facts, logDir string) string {
 	last := max(f.Last, 0)
@@ -124,7 +127,7 @@ func (v Verdict) Explain(f Facts, logDir string) string {
 	case Unfinished, Corrupt:
 		return cmp.Or(f.Unfinished, f.Corruption)
 	case LogsLost:
-		return fmt.Sprintf("there were transaction logs in %s, and there are none now, so the "+
+		return fmt.Sprintf(HadLogs+" in %s, and there are none now, so the "+
 			"history ends at %v (check dataLogDir; if its volume was not mounted, mount it and "+
 			"restart this server, and nothing is lost)", logDir, last)
 	case EndLost:

@@ -66,6 +66,18 @@ func Advise(servers []Seen) (lines []string) {
 		}
 		lines = append(lines, on.Address+why+", "+terminal.Line(on.instruction(step)))
 	}
+	return append(mountVolumes(servers), lines...)
+}
+
+// mountVolumes returns a line for each server that lacks its logs, unless it can resync.
+func mountVolumes(servers []Seen) (lines []string) {
+	hasLeader := slices.ContainsFunc(servers, func(s Seen) bool { return s.Serves })
+	for _, s := range servers {
+		if !hasLeader && s.Remains != nil && s.Remains.LacksLogs {
+			lines = append(lines, s.Address+" has no transaction logs. First mount the volume "+
+				"of its dataLogDir, and restart it: that loses nothing")
+		}
+	}
 	return lines
 }
 

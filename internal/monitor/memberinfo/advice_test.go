@@ -101,6 +101,16 @@ func TestAdviceHasNoEditIfACorruptServerIsAhead(t *testing.T) {
 	}
 }
 
+func TestAdviceMountsAVolumeFirst(t *testing.T) {
+	running := []Seen{member(1, recovery.Intact, 9, 3), member(2, recovery.Damaged, 0, 3)}
+	running[1].Remains.LacksLogs = true
+	lines := Advise(running)
+	assert.Regexp(t, "^zk2 .*mount the volume", lines[0])
+	assert.Contains(t, lines[len(lines)-1], "--accept-loss")
+	running[0].Serves = true
+	assert.Empty(t, Advise(running), "it resyncs")
+}
+
 func TestAdviceSaysWhoseConsentIsMissing(t *testing.T) {
 	const z = 2<<32 + 9
 	running := []Seen{member(1, recovery.Intact, z, 3), member(2, recovery.Intact, z, 3)}

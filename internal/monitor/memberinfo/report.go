@@ -49,6 +49,8 @@ type RecoveryReport struct {
 	// Release 0.9.0 lacks these.
 	Ensemble       string `json:"ensemble,omitempty"`
 	MissingConsent string `json:"missingConsent,omitempty"`
+	// LacksLogs says that all its logs are missing, as if their volume were not mounted.
+	LacksLogs bool `json:"lacksLogs,omitempty"`
 }
 
 // Seen is what a running server has said about itself.
