@@ -42,6 +42,7 @@ type Flags struct {
 	Token          string
 	Existing       bool // --initial-cluster-state=existing
 	HasPeerURLs    bool // those of this member are given, and not the default
+	MayOmitPeers   bool // --initial-cluster is missing, but other peer flags are given
 	Discovery      bool // the members were to come from a discovery service
 
 	// AutoTLS is set if the client URLs need a self-signed certificate.
@@ -171,6 +172,7 @@ func (v *values) readCluster(f *Flags) {
 	}
 	if !v.has("initial-cluster") {
 		f.InitialCluster = types.URLsMap{f.Name: f.AdvertisePeer}
+		f.MayOmitPeers = f.HasPeerURLs || v.has("listen-peer-urls")
 		f.Discovery = v.has("discovery") || v.has("discovery-srv") || v.has("discovery-endpoints")
 		return
 	}

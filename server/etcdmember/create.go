@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
@@ -83,6 +84,12 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	members, err := m.namedMembers()
 	if err != nil {
 		return nil, err
+	}
+	// Start scripts omit the flag if they find this directory, in which etcd keeps its members.
+	looksUsed := exists(filepath.Join(m.memberPath(), "wal"))
+	if hasData && looksUsed && m.flags.MayOmitPeers {
+		return nil, fmt.Errorf("%s has restored data, which lists no members: start once with "+
+			"all of them in --initial-cluster, or each would form a cluster of its own", m.path(""))
 	}
 	c, err := m.newCluster(members)
 	if err != nil || hasData {

@@ -40,6 +40,18 @@ func (s *site) importSnapshot() {
 	must.Get(datadir.ImportEtcdMember(cfg, filepath.Join(s.dir, "member/snap/db"), nil, zap.NewNop()))(s)
 }
 
+// A start script that finds the directory member may pass only the flags of a restart.
+func TestRestoredMemberBesideATombstoneNeedsItsPeers(t *testing.T) {
+	s := newSite(t)
+	etcddirtest.Dir{PeerURLs: s.urls, Self: 1, Restored: true}.Write(t, s.dir)
+	s.importSnapshot()
+	s.remove("member")
+	require.NoError(t, writeTombstone(filepath.Join(s.dir, "member"), ""))
+	_, err := s.open()
+	require.ErrorContains(t, err, "--initial-cluster")
+	require.Equal(t, 3, members(must.Get(s.open(s.all()))(t)))
+}
+
 func TestOnlyVoterMovesAtOnce(t *testing.T) {
 	remove := func(id uint64) raftpb.Entry { return etcddirtest.ConfChange(raftpb.ConfChangeRemoveNode, id, "") }
 	for want, old := range map[string]etcddirtest.Dir{

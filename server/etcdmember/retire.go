@@ -84,7 +84,7 @@ func (m *Member) keepEtcdOut(old *etcddir.Dir) {
 		// A new member waits for its data, because it does not vote while empty beside a tombstone.
 		if r := (&Retirement{m: m}); !r.retireIf(hasMigrated) {
 			m.Retirement = r
-			_ = MarkUsed(vfs.OS, m.memberPath()) // the retirement repeats that, and warns
+			_ = markUsed(m.memberPath()) // the retirement repeats that, and warns
 		}
 	}
 }
@@ -120,17 +120,17 @@ func (m *Member) changedKeptPath() string {
 	return kept
 }
 
-// MarkUsed creates the directories by which start scripts recognise an existing member.
-func MarkUsed(fsys vfs.FS, member string) error {
+// markUsed creates the directories by which start scripts recognise an existing member.
+func markUsed(member string) error {
 	if _, err := os.Stat(filepath.Dir(member)); err != nil {
 		return err // a data directory that was moved away must not reappear
 	}
-	return vfs.MkdirAllDurably(fsys, filepath.Join(member, "wal"), 0o755)
+	return vfs.MkdirAllDurably(vfs.OS, filepath.Join(member, "wal"), 0o755)
 }
 
 // writeTombstone makes dir a tombstone. kept is the name of the directory with etcd's data, or "".
 func writeTombstone(dir, kept string) error {
-	if err := MarkUsed(vfs.OS, dir); err != nil {
+	if err := markUsed(dir); err != nil {
 		return err
 	}
 	wayBack := noStepBackText

@@ -349,7 +349,6 @@ func TestUploadOfZebuEtcd(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	for _, dir := range dirs {
 		s.restore(0, "Done", "--seen-epoch=100000", "--seen-revision=1000", "--data-dir", dir)
-		assert.DirExists(t, dir+"/member", "start scripts must not take the member for a new one")
 	}
 	for _, n := range startCluster(dirs...) {
 		c := n.connectEtcd("", "")

@@ -10,9 +10,7 @@ import (
 
 	"zebu/conf"
 	"zebu/internal/sys/exit"
-	"zebu/internal/sys/vfs"
 	"zebu/internal/text/ui"
-	"zebu/server/etcdmember"
 	"zebu/storage/backup"
 	"zebu/storage/datadir"
 	"zebu/storage/etcddir"
@@ -189,9 +187,6 @@ func (r *Restore) write(ctx context.Context, state *backup.State) error {
 	if err := r.writeFiles(ctx, restored); err != nil {
 		return err
 	}
-	if r.Config.Etcd.Member {
-		r.markUsed(filepath.Dir(r.Config.DataDir))
-	}
 	r.reportOldFiles("are")
 	r.out.printf("Done. The user that zebu runs as must own the directory.\n")
 	if isMember {
@@ -209,21 +204,6 @@ func (r *Restore) writeFiles(ctx context.Context, restored *newensemble.State) (
 		Write: func(dir string) error { return datadir.WriteRestoredTo(ctx, r.Config, restored, dir) },
 	})
 	return err
-}
-
-// markUsed keeps start scripts from taking the restored member for a new one.
-func (r *Restore) markUsed(dataDir string) {
-	member := filepath.Join(dataDir, "member")
-	if etcddir.IsTombstone(member) {
-		return
-	}
-	owner, err := os.Stat(dataDir)
-	if err == nil {
-		err = errors.Join(etcdmember.MarkUsed(vfs.Guarded, member), datadir.SetOwner(member, owner))
-	}
-	if err != nil {
-		r.out.warnf("cannot prepare %s for start scripts: %v", member, err)
-	}
 }
 
 func (r *Restore) reportOldFiles(verb string) {
