@@ -73,12 +73,13 @@ func (c *conn) limitRate(req *replica.Request, operations int, reads *directRead
 		}
 		req.At = c.readAt
 	}
-	if c.isUnresponsive() {
+	isDelete := req.Op == proto.OpDelete // it may release a lock, and clients do not retry a refusal
+	if c.isUnresponsive() && !isDelete {
 		longest = 0 // see probe.go
 	}
 	size, wait, ok := requestOverhead+len(req.Body), time.Duration(0), true
 	switch {
-	case req.Op == proto.OpDelete: // it may release a lock, and clients do not retry a refusal
+	case isDelete:
 		wait = rates.Delay(size, longest)
 	case restoresWatches(req.Op):
 		wait, ok = rates.Admit(operations, size, clientlimit.NeverRefuse)

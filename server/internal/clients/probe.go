@@ -12,8 +12,8 @@ import (
 //
 // So a throttled reader moves all input from the socket to its backlog, and sees when it arrives.
 // If none arrives any more, even in a pause of the replies, it refuses the backlog without delays.
-// A frozen client's session then expires as usual. A live client, such as one behind a full
-// backlog, keeps its connection.
+// A frozen client's session then expires as usual, once its deletes, which are always delayed, are
+// done. A live client, such as one behind a full backlog, keeps its connection.
 
 // silence is a time without input.
 type silence struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -78,6 +79,16 @@ func TestDeletesCountForTheRate(t *testing.T) {
 		c.want("at once", "1 NONODE")
 		r.pass(100)
 		c.want("after a tenth of a second", "2 NONODE")
+	})
+}
+
+// The C client sends no pings while it waits for replies.
+func TestDeletesOfAClientWithoutPingsStayLimited(t *testing.T) {
+	withRig(t, tenASecond, func(r *rig) {
+		c := r.dial().open(2000)
+		c.send(slices.Repeat([][]byte{deleteFrame(1, "/a")}, 200)...)
+		r.pass(6000)
+		assert.InDelta(r.t, 60, len(c.take()), 20)
 	})
 }
 
