@@ -329,6 +329,22 @@ func TestFollowDeletesOnlyImpliedZnodesThatItHasCreated(t *testing.T) {
 	}
 }
 
+func TestRestartedFollowRemovesTheValueOfADeletedKey(t *testing.T) {
+	t.Parallel()
+	src, write := startKeys(t, "/s/stays /s/svc /s/svc/nodes/a")
+	c, dst := startServer(t)
+	require.NoError(t, open(t, treecopy.Options{}, "etcd://"+src+"/s", dst+"/d").Copy(t.Context()))
+	m := open(t, treecopy.Options{}, "etcd://"+src+"/s", dst+"/d")
+	stop, done := follow(t, m)
+	write("/s/svc=secret")
+	wait.Until(t, "the value", func() bool { return slices.Contains(tree(t, c, "/d"), "/d/svc=secret") })
+	write("-/s/svc -/s/svc/nodes/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/stays=", "/d/svc=", "/d/svc/nodes="}, tree(t, c, "/d"))
+	assert.Zero(t, m.Progress().Differences+m.Progress().Kept)
+}
+
 func TestDeleteRemovesCopiesBelowALeasedKey(t *testing.T) {
 	src, _ := startKeys(t, "/s/other")
 	conn := dialKeys(t, src)

@@ -189,10 +189,29 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	}
 	slices.SortFunc(removals, func(a, b change) int { return cmp.Compare(b.path, a.path) })
 	removals = slices.CompactFunc(removals, func(a, b change) bool { return a.path == b.path })
-	if err := m.commit(ctx, removals); err != nil {
+	if err := m.remove(ctx, removals); err != nil {
 		return contextCause(ctx, err)
 	}
 	return contextCause(ctx, m.advanceCounters(ctx))
+}
+
+// remove deletes nodes. If a deleted key's znode still has children, such as the parents that an
+// earlier run has created, it loses only its data: that is how a path without a key is copied.
+func (m *Mirror) remove(ctx context.Context, removals []change) error {
+	if err := m.commit(ctx, removals); err != nil || !m.o.Source.Etcd || m.o.Delete {
+		return err
+	}
+	var cleared []change
+	m.mu.Lock()
+	for _, r := range removals {
+		if _, isKept := m.kept[r.path]; isKept {
+			delete(m.kept, r.path)
+			m.count.kept.Add(-1)
+			cleared = append(cleared, change{kind: setData, path: r.path, data: []byte{}})
+		}
+	}
+	m.mu.Unlock()
+	return m.commit(ctx, cleared)
 }
 
 // withSkippedParents adds the parents that have not been copied. A key with a lease needs a znode

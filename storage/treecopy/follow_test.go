@@ -211,7 +211,8 @@ func startKeys(t *testing.T, history string) (addr string, write func(keys strin
 	t.Cleanup(func() { c.Close() })
 	write = func(keys string) {
 		for key := range strings.FieldsSeq(keys) {
-			op := clientv3.OpPut(key, "")
+			key, value, _ := strings.Cut(key, "=")
+			op := clientv3.OpPut(key, value)
 			if key[0] == '-' {
 				op = clientv3.OpDelete(key[1:])
 			}
