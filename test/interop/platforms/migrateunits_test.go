@@ -109,6 +109,7 @@ func checkPackagesAfterMigration(g *guest) {
 
 	step(g.t, "move to zebu's own unit")
 	g.sh("! apt-get -y purge zookeeper 2>&1", "Held packages")
+	g.sh("! echo | apt-get purge zookeeper 2>&1", "zebu has its data")
 	g.sh(firstScript(g.t, "reference/migration.md", "Moving to zebu's own unit"))
 	g.sh(`test -z "$(apt-mark showhold)"`)
 	g.sh("dpkg --purge zookeeperd zookeeper")

@@ -15,8 +15,16 @@ const (
 	// packageDir is deleted when Debian's package zookeeper is purged.
 	packageDir = "/var/lib/zookeeper"
 	// holdFile exists if the hold on that package is this command's, and not the operator's.
-	holdFile = stateDir + "/hold"
+	holdFile = "/etc/apt/apt.conf.d/zebu-migrate"
 )
+
+// aptHook is the content of holdFile. apt removes a held package if its prompt is confirmed.
+const aptHook = `// zebu migrate keeps apt from removing the package whose directory has the data.
+DPkg::Tools::Options::/usr/bin/awk::Version "2";
+DPkg::Pre-Install-Pkgs { "/usr/bin/awk '/^zookeeper .*REMOVE/ { n++ } END { exit n }' || ` +
+	`{ echo 'zebu has its data in ` + packageDir + `: move it, or run zebu migrate --undo. To ` +
+	`remove the package anyway, delete ` + holdFile + `' >&2; exit 1; }"; };
+`
 
 // usesPackageDir reports whether a purge would take the server's data away.
 func (j *job) usesPackageDir(p *plan) bool {
@@ -52,7 +60,7 @@ func (j *job) hold(ctx context.Context, p *plan) {
 		return
 	}
 	j.printStep("Holding the package zookeeper")
-	err := j.write(holdFile, "", 0o644)
+	err := j.write(holdFile, aptHook, 0o644)
 	if err == nil {
 		_, err = j.run(ctx, "apt-mark", "hold", "zookeeper")
 	}

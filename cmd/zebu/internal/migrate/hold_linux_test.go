@@ -66,6 +66,7 @@ func TestSecondRunSetsAMissingHold(t *testing.T) {
 	m.expect(Options{}, "zebu is serving")
 	m.packageStatus = "ii "
 	m.expect(Options{}, "Holding the package")
+	assert.Contains(t, m.read(holdFile), "DPkg::Pre-Install-Pkgs")
 	assert.Equal(t, "hi ", m.packageStatus)
 }
 
