@@ -6,6 +6,7 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
+	"zebu/quorum/recovery"
 )
 
 // Succession says whose consent a new leader needs, besides a quorum of its own configuration.
@@ -30,6 +31,8 @@ type consent struct {
 	observerAcks quorum.Set // have accepted the new epoch, and log durably
 	abstainers   quorum.Set // have accepted the new epoch without a history
 	entering     bool       // the leader has begun to write its currentEpoch
+	// isStandaloneAhead says that the server from which the ensemble grows has later writes.
+	isStandaloneAhead bool
 	// ensemble and lineage go into LEADERINFO; see [Leader.Introduce].
 	ensemble, lineage string
 }
@@ -63,6 +66,7 @@ func (l *Leader) recordConsent(p *peer, suffix []byte) {
 	case p.currentEpoch == -1: // it had accepted this epoch before
 	case p.observer && !p.durable:
 	case p.id == l.o.Succession.standalone() && p.last > last: // all its writes are committed
+		c.isStandaloneAhead = true
 	default:
 		if p.observer {
 			c.observerAcks.Add(p.id)
@@ -100,6 +104,9 @@ func (l *Leader) missingConsent(accepting quorum.Set) string {
 		if l.consent.kept.Has(id) {
 			kept.Add(id)
 		}
+	}
+	if l.consent.isStandaloneAhead {
+		return recovery.StandaloneIsAhead
 	}
 	if s.IsEmpty && !l.hasQuorum(l.committedVerifier, kept) {
 		if absent := l.committed.Rule().Without(present); absent.Len() > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
+	"zebu/quorum/recovery"
 	"zebu/replica"
 	"zebu/storage"
 )
@@ -88,7 +89,14 @@ func standaloneServerIsRolledBack(t testing.TB) {
 		s.run(all, 1)
 		if s.newestLeader() == nil {
 			advice := (&procedure{site: s}).status()
-			require.Regexp(t, "^server 1 has the most data", advice[len(advice)-1])
+			require.Len(t, advice, 1)
+			require.Contains(t, advice[0], recovery.StandaloneIsAhead)
+			s.off(all[1:]...)
+			for _, id := range all[1:] {
+				s.wipe(id, true)
+			}
+			s.run(all, all[1:]...)
+			s.commit()
 		}
 	}
 }

@@ -28,7 +28,7 @@ func Advise(servers []Seen) (lines []string) {
 	if waiting := slices.IndexFunc(reports, waits); waiting >= 0 && len(steps) == 1 {
 		r := reports[waiting]
 		lines = []string{r.Address + " cannot lead: " + terminal.Line(r.MissingConsent)}
-		if r.MissingConsent == recovery.OthersAreAhead {
+		if recovery.HasRemedy(r.MissingConsent) {
 			return lines
 		}
 	} else if len(steps) == 1 && steps[0].Action >= recovery.AcceptLoss {
