@@ -89,7 +89,7 @@ func (m *Member) initialCluster(ctx context.Context, hasData bool) (*cluster, er
 	looksUsed := exists(filepath.Join(m.memberPath(), "wal"))
 	if hasData && looksUsed && m.flags.MayOmitPeers {
 		return nil, fmt.Errorf("%s has restored data, which lists no members: start once with "+
-			"all of them in --initial-cluster, or each would form a cluster of its own", m.path(""))
+			"--initial-cluster=NAME=URL,..., even if this is the only one", m.path(""))
 	}
 	c, err := m.newCluster(members)
 	if err != nil || hasData {

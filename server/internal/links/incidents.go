@@ -106,6 +106,10 @@ func (s *Set) describeSilence(id proto.ServerID) (text string, silence proto.Mil
 	switch {
 	case s.waitsForOthers(id):
 		text = fmt.Sprintf("server %d is waiting for other servers", id)
+		if s.role != proto.Leading && s.timeline.firstStart == "" { // a learner cannot tell which
+			text = fmt.Sprintf("server %d has not begun its epoch: either it waits for other "+
+				"servers, or its quorum port passes no data. 'zebu status' shows which", id)
+		}
 	case last == 0:
 		text = fmt.Sprintf("no contact with server %d since startup", id)
 	case c.packetAt != 0 && now-last < minSilence && now-c.packetAt > 2*minSilence:

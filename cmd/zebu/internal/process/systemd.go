@@ -23,6 +23,7 @@ const (
 	quorumPatience = 30 * time.Second
 
 	readyButWaiting = systemd.SdNotifyReady + "\nSTATUS=waiting for a quorum"
+	readyButOpening = systemd.SdNotifyReady + "\nSTATUS=not serving yet; see the log"
 	clearStatus     = "STATUS="
 )
 
@@ -35,7 +36,7 @@ func notify(log *zap.Logger, message string) {
 
 // reportLongWait sends READY=1 if done has not been called after quorumPatience.
 func reportLongWait(send func(message string)) (done func()) {
-	timer := time.AfterFunc(quorumPatience, func() { send(readyButWaiting) })
+	timer := time.AfterFunc(quorumPatience, func() { send(readyButOpening) })
 	return func() {
 		if !timer.Stop() {
 			send(clearStatus)

@@ -71,7 +71,7 @@ func (m syncingMember) Ensemble() *status.Ensemble {
 func TestReportLongWait(t *testing.T) {
 	for took, want := range map[time.Duration][]string{
 		time.Second: nil,
-		time.Minute: {"30s READY=1\nSTATUS=waiting for a quorum", "1m0s STATUS="},
+		time.Minute: {"30s READY=1\nSTATUS=not serving yet; see the log", "1m0s STATUS="},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
