@@ -41,6 +41,7 @@ var (
 	deletesNothing = map[string]string{
 		"history":     "prints deletions",
 		"top":         "shows deletions",
+		"limit set":   "describes how deletions are limited",
 		"events":      "prints deletions",
 		"txnlog dump": "prints deletions",
 	}
