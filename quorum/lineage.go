@@ -10,6 +10,11 @@ import (
 // each (docs/protocol/election.md#consent).
 type Lineage []Rule
 
+// StandaloneIsAhead says why a leader lacks consent if a standalone server has written between two
+// attempts to grow. The added servers then have only an older copy of its data.
+const StandaloneIsAhead = "the former standalone server has taken writes since an interrupted " +
+	"attempt to grow. Stop the added servers, move their version-2 directories away, and start them"
+
 // ParseLineage reads the result of [Lineage.Encode]. It returns nil for any other text.
 func ParseLineage(text string) (l Lineage) {
 	if json.Unmarshal([]byte(text), &l) != nil {

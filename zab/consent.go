@@ -6,7 +6,6 @@ import (
 
 	"zebu/proto"
 	"zebu/quorum"
-	"zebu/quorum/recovery"
 )
 
 // Succession says whose consent a new leader needs, besides a quorum of its own configuration.
@@ -106,7 +105,7 @@ func (l *Leader) missingConsent(accepting quorum.Set) string {
 		}
 	}
 	if l.consent.isStandaloneAhead {
-		return recovery.StandaloneIsAhead
+		return quorum.StandaloneIsAhead
 	}
 	if s.IsEmpty && !l.hasQuorum(l.committedVerifier, kept) {
 		if absent := l.committed.Rule().Without(present); absent.Len() > 0 {

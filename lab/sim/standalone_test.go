@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"zebu/proto"
-	"zebu/quorum/recovery"
+	"zebu/quorum"
 	"zebu/replica"
 	"zebu/storage"
 )
@@ -90,7 +90,7 @@ func standaloneServerIsRolledBack(t testing.TB) {
 		if s.newestLeader() == nil {
 			advice := (&procedure{site: s}).status()
 			require.Len(t, advice, 1)
-			require.Contains(t, advice[0], recovery.StandaloneIsAhead)
+			require.Contains(t, advice[0], quorum.StandaloneIsAhead)
 			s.off(all[1:]...)
 			for _, id := range all[1:] {
 				s.wipe(id, true)

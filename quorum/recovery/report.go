@@ -47,14 +47,9 @@ const (
 const OthersAreAhead = "another server has later writes, but is not elected with these server " +
 	"lines. Restore the old lines on all servers"
 
-// StandaloneIsAhead is [Report].MissingConsent if a standalone server has taken writes between two
-// attempts to grow. The added servers then have only an older copy of its data.
-const StandaloneIsAhead = "the former standalone server has taken writes since an interrupted " +
-	"attempt to grow. Stop the added servers, move their version-2 directories away, and start them"
-
 // HasRemedy reports whether a reason for missing consent names a way out that needs no recovery.
 func HasRemedy(missingConsent string) bool {
-	return missingConsent == OthersAreAhead || missingConsent == StandaloneIsAhead
+	return missingConsent == OthersAreAhead || missingConsent == quorum.StandaloneIsAhead
 }
 
 // Report describes one member.
