@@ -63,9 +63,12 @@ func TestKeysWaitForEveryMember(t *testing.T) {
 	e.pass(tickTime)
 	e.wantLeader(3, 2, 3)
 	e.wantSecretPasswords(false)
+	assert.Equal(t, replica.KeyObstacles{Awaited: []proto.ServerID{1}}, e.nodes[3].KeyObstacles())
 	e.add(1)
 	e.pass(tickTime)
 	e.wantSecretPasswords(true)
+	assert.Empty(t, e.nodes[3].KeyObstacles().Awaited)
+	assert.Equal(t, 2, e.nodes[3].r.GuessableSessions(), "those from before")
 }
 
 func TestKeysAreRemovedWhileAnOlderServerIsAMember(t *testing.T) {

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"crypto/hmac"
-	"maps"
 	"slices"
 
 	"zebu/proto"
@@ -21,6 +20,24 @@ import (
 // caller must hold the state lock.
 func (r *Replica) SessionPassword(id proto.SessionID) [session.PasswordLen]byte {
 	return r.state.SessionPassword(id)
+}
+
+// TakeKeyRemoval reports whether this server has planned to remove the keys since the last call.
+func (r *Replica) TakeKeyRemoval() (removed bool) {
+	removed, r.removedKeys = r.removedKeys, false
+	return removed
+}
+
+// GuessableSessions counts the sessions whose passwords follow from their ids. The caller must hold
+// the state lock.
+func (r *Replica) GuessableSessions() (n int) {
+	keys := r.state.SessionKeys()
+	for id := range r.state.Sessions.All {
+		if _, isSecret := keys.Of(id); !isSecret {
+			n++
+		}
+	}
+	return n
 }
 
 // EnsembleID returns the random id of the ensemble or standalone server that has written this
@@ -72,7 +89,7 @@ func (r *Replica) planSessionKeys(all, lacking, mayName bool) {
 	isRestored := len(keys) > 0 && keys[len(keys)-1].Epoch < start.Epoch()
 	switch {
 	case lacking || r.opt.DerivedPasswords:
-		keys = nil
+		keys, r.removedKeys = nil, r.removedKeys || len(keys) > 0
 	case r.opt.KeySeed == "":
 	case isRestored, all && len(keys) == 0:
 		keys = keys.WithNew(r.opt.KeySeed, r.proposed+1, &r.state.Sessions)
@@ -124,20 +141,46 @@ func (s sessionKeys) update() {
 	if s.leader.keysDecidedFor == configs {
 		return
 	}
-	all, voters := true, s.members.Voters()
+	var awaited, lacking quorum.Set
+	voters := s.members.Voters()
 	mayName := session.EnsembleID(s.r.planning.planner.SessionKeys()) == ""
 	for _, m := range slices.Concat(committed.Members, newest.Members) {
 		if has, known := s.leader.supportsKeys[m.ID]; !has && m.ID != s.o.ID {
-			all = false
+			awaited.Add(m.ID)
 			mayName = mayName && !known && !voters.Has(m.ID)
 		}
 	}
-	// A learner serves clients even if no line lists it.
-	lacking := slices.Contains(slices.Collect(maps.Values(s.leader.supportsKeys)), false)
+	for id, has := range s.leader.supportsKeys { // a learner serves clients even if no line lists it
+		if !has {
+			lacking.Add(id)
+		}
+	}
+	if s.r.opt.DerivedPasswords {
+		lacking.Add(s.o.ID)
+	}
+	s.leader.keyObstacles = KeyObstacles{Lacking: lacking.IDs()}
+	if lacking.Len() == 0 && len(s.r.state.SessionKeys()) == 0 && s.r.opt.KeySeed != "" {
+		s.leader.keyObstacles.Awaited = awaited.IDs()
+	}
 	// Until a voter is in sync, it may have logged an id that was never committed.
 	if mayName && !voters.IsSubsetOf(s.leader.InSync()) {
 		return
 	}
 	s.leader.keysDecidedFor = configs
-	s.r.planSessionKeys(all, lacking, mayName)
+	s.r.planSessionKeys(awaited.Len() == 0, lacking.Len() > 0, mayName)
+}
+
+// KeyObstacles are the servers that keep a leader from creating keys.
+type KeyObstacles struct {
+	Lacking []proto.ServerID // they do not support keys
+	Awaited []proto.ServerID // they have not connected to this leader
+}
+
+// KeyObstacles returns the servers for whose sake new sessions get derived passwords. Only a leader
+// knows them.
+func (m *Member) KeyObstacles() KeyObstacles {
+	if m.leader == nil {
+		return KeyObstacles{}
+	}
+	return m.leader.keyObstacles
 }

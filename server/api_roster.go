@@ -11,6 +11,15 @@ func (s *Server) AnnouncePorts(p memberinfo.Ports) { s.env.Ports.SetOwn(p) }
 
 // Roster returns the members and their ports.
 func (s *Server) Roster() *memberinfo.Roster {
+	roster := s.members()
+	if r := s.state.RLockUnlessStalled(); r != nil {
+		defer s.state.RUnlock()
+		roster.Guessable = r.GuessableSessions()
+	}
+	return roster
+}
+
+func (s *Server) members() *memberinfo.Roster {
 	q := &s.env.Config.Quorum
 	switch e := s.Ensemble(); {
 	case e != nil:

@@ -275,6 +275,7 @@ func (l *loop) tick(expire, reap func()) {
 		reap()
 	}
 	reportKeeperPath(l.env, rep)
+	reportKeyRemoval(l.env, rep)
 	reapAt, reaps := rep.ReapAt()
 	l.ticks.schedule(now, reapAt, reaps)
 }

@@ -51,6 +51,12 @@ type RecoveryReport struct {
 	MissingConsent string `json:"missingConsent,omitempty"`
 	// LacksLogs says that all its logs are missing, as if their volume were not mounted.
 	LacksLogs bool `json:"lacksLogs,omitempty"`
+
+	// Unlisted are the servers that learn from it, although its configuration lacks them.
+	Unlisted []proto.ServerID `json:"unlisted,omitempty"`
+	// On a leader, these prevent secret session passwords: they lack support, or have not connected.
+	LackSessionKeys []proto.ServerID `json:"lackSessionKeys,omitempty"`
+	AwaitedForKeys  []proto.ServerID `json:"awaitedForKeys,omitempty"`
 }
 
 // Seen is what a running server has said about itself.

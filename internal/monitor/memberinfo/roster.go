@@ -31,6 +31,8 @@ type Roster struct {
 	Summary string `json:"srvr,omitempty"`
 	// Remains is nil unless the server is a member of an ensemble.
 	Remains *RecoveryReport `json:"remains,omitempty"`
+	// Guessable is the number of sessions whose passwords follow from their ids.
+	Guessable int `json:"guessableSessions,omitempty"`
 	// Time is the server's clock, in milliseconds since 1970. Only the answer to [Word] has it.
 	Time int64 `json:"time,omitempty"`
 }

@@ -74,6 +74,7 @@ func (s *Set) Send(messages []zab.Message) {
 		out := s.outboxFor(m.To)
 		*out = append(*out, m.Packet)
 		s.logSync(m.To, &m.Packet)
+		s.recordUnlisted(m.To, &m.Packet)
 		switch m.Packet.Type {
 		case proto.PacketUpToDate: // learners send neither this nor SNAP
 			link.SetTimeout(s.env.WorkLimit()) // the member applies syncLimit by its own clock

@@ -1,11 +1,13 @@
 package statusreport
 
 import (
+	"cmp"
 	"slices"
 
 	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/monitor/status"
 	"zebu/proto"
+	"zebu/quorum"
 )
 
 // adviseRecovery adds the steps that lead out of a quorum loss, or out of diverged histories.
@@ -29,17 +31,28 @@ func (r *Report) adviseRecovery(add func(format string, args ...any)) {
 	}
 }
 
-// checkVoters warns of followers that the leader's configuration lacks, and of a recovery that has
+// checkVoters warns of learners that the leader's configuration lacks, and of a recovery that has
 // left only observers beside the leader.
 func (r *Report) checkVoters(leader *Server) {
 	const advice = "Add it with 'zebu rejoin' or a reconfiguration; see docs/recovery.md"
 	unnamed, _ := leader.Monitor.Int("synced_non_voting_followers")
+	var named quorum.Set
 	for _, s := range r.Servers {
 		l := leader.remains
 		if s.Role == status.Follower && l != nil && s.ID != nil &&
 			!slices.Contains(l.VoterIDs, proto.ServerID(*s.ID)) {
 			r.warn("%s follows, but does not vote: the voters are %v. %s", s.Address, l.VoterIDs, advice)
 			unnamed--
+			named.Add(proto.ServerID(*s.ID))
+		}
+	}
+	for _, s := range r.Servers {
+		for _, id := range cmp.Or(s.remains, &memberinfo.RecoveryReport{}).Unlisted {
+			if !named.Has(id) {
+				r.warn("server %d receives all data from %s, but no server line lists it. If it is "+
+					"yours, list it. Otherwise restrict the quorum ports; see docs/security.md",
+					id, s.Address)
+			}
 		}
 	}
 	if unnamed > 0 {

@@ -115,6 +115,16 @@ func TestFollowerWithoutAVoteIsNamed(t *testing.T) {
 	assert.Contains(t, fmt.Sprint(r.Warnings), "zk2 follows, but does not vote")
 }
 
+func TestUnlistedLearnersAreNamedOnce(t *testing.T) {
+	leader := member(1, status.Leader, reported{VoterIDs: []proto.ServerID{1}})
+	leader.remains.Unlisted = []proto.ServerID{2, 177}
+	r := Report{Servers: []Server{leader, member(2, status.Follower, reported{})}}
+	r.Servers[1].ID = new(int64(2))
+	r.checkVoters(&r.Servers[0])
+	assert.Len(t, r.Warnings, 2)
+	assert.Contains(t, fmt.Sprint(r.Warnings), "server 177 receives all data from zk1")
+}
+
 // ZooKeeper 3.4 gives its id only in the response to conf, which may be disabled.
 func TestMemberWithARowWasAsked(t *testing.T) {
 	for _, id := range []*int64{new(int64(2)), nil} {
