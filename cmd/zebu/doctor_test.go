@@ -28,7 +28,7 @@ func TestDoctor(t *testing.T) {
 		{nil, 0, "does not allow conf, mntr\n  Add these commands"},
 		{nil, 0, "connections per client not checked: it has no AdminServer"},
 		{nil, 0, "it has no AdminServer"},
-		{nil, 0, "Problems: 0. Warnings: 0. Notes: 6. Nodes examined: 4."},
+		{nil, 0, "Problems: 0. Warnings: 0. Notes: 7. Nodes examined: 4."},
 		{[]string{"--production"}, 1, "WARNING: quorum"},
 		{[]string{"--config", config, "-Dzookeeper.forceSync=no"}, 0, "zoo.cfg: forceSync is no"},
 		{[]string{"--max-nodes=0"}, 0, "Nodes examined: 0."},
@@ -52,7 +52,7 @@ func TestDoctor(t *testing.T) {
 	var report doctor.Report
 	err := json.Unmarshal([]byte(out), &report)
 	require.NoError(t, err, "out: %s", out)
-	assert.Len(t, report.Findings, 6, "out: %s", out)
+	assert.Len(t, report.Findings, 7, "out: %s", out)
 }
 
 func TestDoctorAsksServerForItsSettings(t *testing.T) {
@@ -74,4 +74,29 @@ func TestDoctorReportsOpenRootACL(t *testing.T) {
 	run(t, "cli", "-server", addr, "setAcl", "/", "world:anyone:cdrw")
 	out, _ = run(t, "doctor", "--production", "--timeout=1m", addr)
 	assert.NotContains(t, out, "the ACL of /")
+}
+
+func TestDoctorReportsOpenNodesAndQuotas(t *testing.T) {
+	const lines = "clientPortAddress=127.0.0.1\nclientPort=0\nadmin.enableServer=false\n"
+	const open, own = "world:anyone:cdrwa", "ip:127.0.0.1:cdrwa"
+	addr := startServer(t, 1, lines).Await(t, `--server (\S+)\n`)[1]
+	cli := func(args ...string) { run(t, append([]string{"cli", "-server", addr}, args...)...) }
+	for _, path := range []string{"/free", "/team", "/team/a", "/team/a/db", "/kafka", "/kafka/ids"} {
+		cli("create", path, "", open)
+	}
+	cli("create", "/team/public", "", "world:anyone:r")
+	cli("setAcl", "/team", own+",ip:255.255.255.255:w")
+	cli("setAcl", "/team/a", own)
+	cli("setAcl", "/kafka", own)
+	cli("setAcl", "/", "world:anyone:r")
+	cli("setAcl", "/zookeeper", "world:anyone:r")
+	out, _ := run(t, "doctor", "--production", "--timeout=1m", addr)
+	assert.Contains(t, out, "WARNING: production\n  - /team/a/db is open, although /team passes")
+	assert.Contains(t, out, "NOTE: access\n  - /kafka/ids is open, below the protected /kafka\n")
+	assert.Contains(t, out, "production\n  - any client can change the children of /zookeeper/quota")
+	assert.NotRegexp(t, "/free|/team/public|guessable", out)
+
+	cli("setAcl", "/zookeeper/quota", "world:anyone:r")
+	out, _ = run(t, "doctor", "--production", "--timeout=1m", addr)
+	assert.NotContains(t, out, "quota")
 }

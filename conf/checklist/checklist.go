@@ -47,6 +47,13 @@ var rows = []Row{
 		fails:   func(c *conf.Config) bool { return c.Tree.SkipACL && !c.Etcd.Member },
 	},
 	{
+		Key:     "zebu.exists.skipACL",
+		Problem: "zebu.exists.skipACL is true",
+		Remedy: "Every client can see and watch the metadata of protected nodes. Give clients that " +
+			"call exists the permission r, and remove the setting.",
+		fails: func(c *conf.Config) bool { return c.Tree.SkipExistsACL },
+	},
+	{
 		Key:     "zebu.session.derivedPasswords",
 		Problem: "zebu.session.derivedPasswords is true",
 		Remedy:  "Any client can take over a session. Remove the setting, unless you are rolling back.",

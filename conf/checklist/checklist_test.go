@@ -20,6 +20,7 @@ func TestUnfit(t *testing.T) {
 	for lines, want := range map[string]string{
 		"":                                     "",
 		"forceSync=no\nskipACL=yes":            "forceSync,skipACL",
+		"zebu.exists.skipACL=true":             "zebu.exists.skipACL",
 		noAdmin:                                metrics,
 		"admin.serverAddress=127.0.0.1":        metrics,
 		"admin.serverAddress=0:0:0:0:0:0:0:1":  metrics,

@@ -70,6 +70,7 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	s.settings = fourletter.ParseConfig(c.ask(ctx, s, "conf"))
 	member := connect.MemberAt(state.Members, s.Addr)
 	s.collectWatches(ctx, state.Target, member)
+	rosterClock := c.askRoster(ctx, s) // before this command's own session exists
 	before := time.Now()
 	session, err := c.connect(ctx, s.Addr)
 	after := time.Now()
@@ -84,7 +85,7 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	if i := slices.IndexFunc(conns, isOwn); i >= 0 {
 		s.clock = offsetOf(conns[i].Established, before, after)
 	} else {
-		s.clock = c.askClock(ctx, s)
+		s.clock = rosterClock
 	}
 	if s.clock == nil {
 		s.failures["clock"] = cmp.Or(s.failures[clientChecks],
@@ -97,10 +98,13 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	if err != nil && !errors.Is(err, proto.ErrNoAuth) {
 		s.failures["the ACL of /"] = err
 	}
-	s.rootIsOpen = slices.ContainsFunc(acl, func(a proto.ACL) bool {
-		isAnyAddress := a.ID.Scheme == "ip" && strings.HasSuffix(a.ID.ID, "/0")
-		return a.Perms&proto.PermAdmin != 0 && (a.ID.Scheme == "world" || isAnyAddress)
-	})
+	s.rootIsOpen = grantsAnyone(acl, proto.PermAdmin)
+	for _, path := range []string{proto.SystemPath, proto.QuotaPath} {
+		acl, _, _ := session.ACL(limited, path) // an ACL that cannot be read is not open
+		if grantsAnyone(acl, proto.PermCreate|proto.PermDelete|proto.PermAdmin) {
+			s.openQuotas = path
+		}
+	}
 	text, _, err := session.Config(limited, false)
 	if err == nil && len(text) > 0 {
 		s.members, err = quorum.ParseConfig(string(text))
@@ -110,8 +114,9 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	}
 }
 
-// askClock reads the clock of a zebu server, which needs no credentials. It returns nil on failure.
-func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
+// askRoster reads the roster of a zebu server, which needs no credentials, and returns the offset of
+// its clock, or nil.
+func (c *Collector) askRoster(ctx context.Context, s *Server) *clockOffset {
 	if !s.isZebu() {
 		return nil
 	}
@@ -123,6 +128,7 @@ func (c *Collector) askClock(ctx context.Context, s *Server) *clockOffset {
 	if err != nil || json.Unmarshal([]byte(text), &r) != nil || r.Time == 0 {
 		return nil
 	}
+	s.roster = &r
 	return offsetOf(r.Time, before, time.Now())
 }
 

@@ -120,5 +120,5 @@ func TestWatchesAreListedOnlyIfUsefulAndCheap(t *testing.T) {
 func TestServerThatSendsNoTimeHasNoClockOffset(t *testing.T) {
 	addr := tooltest.FakeServer(t, tooltest.Words{memberinfo.Word: "{}"})
 	c := Collector{Dial: new(net.Dialer).DialContext, Timeout: time.Minute}
-	assert.Nil(t, c.askClock(t.Context(), &Server{Addr: addr, Version: "zebu 0.9.0"}))
+	assert.Nil(t, c.askRoster(t.Context(), &Server{Addr: addr, Version: "zebu 0.9.0"}))
 }

@@ -15,6 +15,7 @@ import (
 	"zebu/conf/checklist"
 	"zebu/internal/client/fourletter"
 	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/monitor/status"
 	"zebu/proto"
 	"zebu/quorum"
@@ -69,7 +70,9 @@ type Server struct {
 	connections       map[string]int               // the key is the client's IP address
 	watchers          map[string][]proto.SessionID // the key is a path
 	clock             *clockOffset
-	rootIsOpen        bool // any client can change the ACL of /
+	rootIsOpen        bool               // any client can change the ACL of /
+	openQuotas        string             // a node through which any client can change quotas, or ""
+	roster            *memberinfo.Roster // nil if it is unknown
 	keeperFlags       proto.KeeperFlags
 	failures          map[string]error // the key is a word, or says what was being read
 }
@@ -146,6 +149,7 @@ func Check(state *State) []Finding {
 	all.checkTimelineGaps(state)
 	all.checkMigration(state)
 	all.checkProduction(state)
+	all.checkPasswords(state)
 	all.checkCoverage(state)
 	for i := range all {
 		isUnchecked := all[i].Hint == settingsUnseen.hint

@@ -65,6 +65,9 @@ func (all *findings) checkProduction(state *State) {
 	if slices.ContainsFunc(state.Servers, func(s *Server) bool { return s.rootIsOpen }) {
 		all.add(openRoot, "any client can change the ACL of /")
 	}
+	if i := slices.IndexFunc(state.Servers, func(s *Server) bool { return s.openQuotas != "" }); i >= 0 {
+		all.add(openQuotas, "any client can change the children of %s", state.Servers[i].openQuotas)
+	}
 	all.checkMachines(state.Servers)
 }
 

@@ -59,6 +59,7 @@ type tree struct {
 
 	clickHouse    string // the first node of ClickHouse, or ""
 	hasKeeperPath bool
+	hasMarker     bool // an ACL has the marker for inheritance
 }
 
 type node struct {
@@ -67,6 +68,7 @@ type node struct {
 	children  []string
 	acl       []proto.ACL
 	forbidden bool
+	guards    guards
 }
 
 // readTree reads the tree level by level. After an error it also returns what it has read.
@@ -78,11 +80,15 @@ func (c *Collector) readTree(ctx context.Context, addr string) (*tree, error) {
 	defer c.close(ctx, session)
 	t := &tree{}
 	allowed := c.MaxNodes - 1
-	for queue := []string{"/"}; len(queue) > 0; {
+	type pending struct {
+		path   string
+		guards guards
+	}
+	for queue := []pending{{path: "/"}}; len(queue) > 0; {
 		batch := make([]node, min(len(queue), treeRequests))
 		var group errgroup.Group
 		for i := range batch {
-			batch[i].path = queue[i]
+			batch[i].path, batch[i].guards = queue[i].path, queue[i].guards
 			group.Go(func() error { return c.readNode(ctx, session, &batch[i]) })
 		}
 		if err := group.Wait(); err != nil {
@@ -91,11 +97,12 @@ func (c *Collector) readTree(ctx context.Context, addr string) (*tree, error) {
 		queue = queue[len(batch):]
 		for _, n := range batch {
 			t.add(n)
+			below := t.checkAccess(&n)
 			take := min(allowed, len(n.children))
 			t.incomplete = t.incomplete || take < len(n.children)
 			allowed -= take
 			for _, name := range n.children[:take] {
-				queue = append(queue, client.Join(n.path, name))
+				queue = append(queue, pending{client.Join(n.path, name), below})
 			}
 		}
 		c.Progress(t.nodes)
