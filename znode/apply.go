@@ -50,6 +50,8 @@ type Result struct {
 	Ops     []OpResult // multi sets it
 	TTL     TTLCounts
 
+	Uninherited Uninherited
+
 	// HasDigest reports whether the transaction contains a digest. Digest is then the digest that
 	// the leader's tree has after the transaction.
 	HasDigest bool
@@ -146,6 +148,9 @@ func (t *Tree) applyCreate(h *proto.TxnHeader, tx *txn, st *proto.Stat, res *Res
 		t.acls.release(n.acl)
 		n.acl = acl
 		return proto.ErrNodeExists
+	}
+	if acl == aclOpen && p.acl != aclOpen && proto.Inherits(t.ACL(p)) {
+		res.Uninherited = Uninherited{res.Uninherited.Count + 1, tx.path}
 	}
 	var m meta
 	m.created(h.Zxid, h.Time, tx.owner)

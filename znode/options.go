@@ -37,7 +37,8 @@ type Options struct {
 	X509SuperUser string
 	// Keeper is zebu.keeper: ClickHouse Keeper's writes are planned, and /keeper is reserved.
 	Keeper bool
-	// MaxBuffer is jute.maxbuffer. It limits the transactions of Keeper's writes.
+	// MaxBuffer is jute.maxbuffer. It limits the transactions of Keeper's writes, and those with
+	// inherited ACLs.
 	MaxBuffer int
 	// MaxEphemerals limits the ephemeral nodes of a session; 0 means no limit. With WarnEphemerals,
 	// requests that exceed it are only reported. Only the planner uses these, so they may differ

@@ -226,7 +226,7 @@ func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 	dst = proto.AppendInt32(dst, n)
 	m := p.o.beginMulti()
 	failed := false
-	for range n {
+	for i := range n {
 		if failed {
 			dst = appendSubError(dst, proto.ErrRuntimeInconsistency)
 			continue
@@ -237,7 +237,10 @@ func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 		dst = proto.AppendInt32(proto.AppendInt32(dst, 0), 0)
 		var op proto.OpCode
 		var err proto.ErrCode
-		if dst, op, err = p.planMultiOp(dst, h.Op, d); err != proto.OK {
+		dst, op, err = p.planMultiOp(dst, h.Op, d)
+		// If a later operation fails, the transaction must have room for the errors.
+		err = firstError(err, p.checkInheritedSize(dst, int(n-1-i)*subErrorBytes))
+		if err != proto.OK {
 			failed = true
 			p.o.rollback(m)
 			dst = appendSubError(dst[:start], err)
@@ -249,6 +252,8 @@ func (p *Planner) planMulti(dst []byte, d *proto.Decoder) ([]byte, proto.OpCode,
 	p.o.endMulti()
 	return dst, proto.OpMulti, proto.OK
 }
+
+const subErrorBytes = 3 * 4 // what appendSubError appends
 
 func appendSubError(dst []byte, err proto.ErrCode) []byte {
 	dst = proto.AppendInt32(proto.AppendInt32(dst, int32(proto.OpError)), 4)

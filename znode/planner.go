@@ -48,6 +48,7 @@ type Planner struct {
 	// truncated is set if planClose has omitted the list of paths. The transaction then gets no
 	// digest either, because a reader that expects a list would decode the digest as one.
 	truncated bool
+	inherited bool // a node of the current transaction has inherited its ACL
 
 	overQuota []string    // see [Planner.TakeOverQuota]
 	overLimit []OverLimit // see [Planner.TakeOverLimit]
@@ -85,6 +86,7 @@ const typeOffset = 28 // offset of the type in an encoded proto.TxnHeader
 // logs or proposals must therefore not apply the client's packet limit to them.
 func (p *Planner) Plan(dst []byte, r *Request, z proto.Zxid, now proto.Millis) []byte {
 	p.req, p.now, p.truncated, p.proposedConfig = r, now, false, nil
+	p.inherited = false
 	p.o.begin(z)
 	start := len(dst)
 	p.txnStart = start
@@ -267,7 +269,11 @@ func (p *Planner) planCreate(dst []byte, op proto.OpCode) ([]byte, proto.OpCode,
 		op = proto.OpCreateContainer
 	}
 	cversion := parent.cversion + 1
+	acl = p.inherit(acl, parent.acl)
 	dst = appendCreate(dst, op, path, c, acl, cversion)
+	if err := p.checkInheritedSize(dst, 0); err != proto.OK {
+		return dst, op, err
+	}
 	p.recordCreate(op, path, parentPath, &parent, acl, cversion)
 	return dst, op, proto.OK
 }

@@ -58,3 +58,8 @@ func PermOf(letter rune) int32 {
 	}
 	return 0
 }
+
+// IsEmptyACL reports whether an ACL has no entry except the marker for inheritance.
+func IsEmptyACL(acl []proto.ACL) bool {
+	return !slices.ContainsFunc(acl, func(a proto.ACL) bool { return a != proto.InheritMarker })
+}

@@ -48,14 +48,21 @@ var aclCommands = []command{
 	{name: "whoami", help: "print the identities of the session", run: whoAmI},
 }
 
-// parseACL parses a list of scheme:id:perms, separated by commas. The id may contain colons. Unlike
-// zkCli, which skips entries and letters that it does not know, parseACL returns an error, because
-// such an ACL would grant less than the text says.
+// inheritWord stands for [proto.InheritMarker] in the text of an ACL.
+const inheritWord = "inherit"
+
+// parseACL parses a list of scheme:id:perms or inherit, separated by commas. The id may contain
+// colons. Unlike zkCli, which skips entries and letters that it does not know, parseACL returns an
+// error, because such an ACL would grant less than the text says.
 func parseACL(text string) ([]proto.ACL, error) {
 	var acl []proto.ACL
 	for more := true; more; {
 		var entry string
 		entry, text, more = cutEntry(text)
+		if entry == inheritWord {
+			acl = append(acl, proto.InheritMarker)
+			continue
+		}
 		first, last := strings.IndexByte(entry, ':'), strings.LastIndexByte(entry, ':')
 		if first == last {
 			return nil, &usageError{entry + " does not have the form scheme:id:perms"}
@@ -77,8 +84,18 @@ func parseACL(text string) ([]proto.ACL, error) {
 	return acl, nil
 }
 
-// newACL parses an ACL that is about to be stored.
+// newACL parses a whole ACL that is about to be stored.
 func (c *call) newACL(text string) ([]proto.ACL, error) {
+	acl, err := c.newEntries(text)
+	if err == nil && client.IsEmptyACL(acl) {
+		err = &usageError{"inherit alone grants nothing: add an entry, as in auth::cdrwa,inherit, " +
+			"or keep the current ones with setAcl --add inherit"}
+	}
+	return acl, err
+}
+
+// newEntries parses entries that are about to be stored.
+func (c *call) newEntries(text string) ([]proto.ACL, error) {
 	acl, err := parseACL(text)
 	if err != nil {
 		return nil, err
@@ -169,6 +186,9 @@ func aclText(acl []proto.ACL) string {
 	entries := make([]string, len(acl))
 	for i, a := range acl {
 		entries[i] = a.ID.Scheme + ":" + a.ID.ID + ":" + client.PermLetters(a.Perms)
+		if a == proto.InheritMarker {
+			entries[i] = inheritWord
+		}
 	}
 	return strings.Join(entries, ",")
 }
@@ -178,6 +198,10 @@ func getACL(ctx context.Context, c *call) error {
 		return c.eachACL(ctx, func(n *node) error {
 			var b strings.Builder
 			for _, a := range n.acl {
+				if a == proto.InheritMarker && !c.o.Compat { // scripts parse the format of zkCli
+					b.WriteString(inheritWord + "\n")
+					continue
+				}
 				fmt.Fprintf(&b, "'%s,'%s\n: %s\n", a.ID.Scheme, a.ID.ID, client.PermLetters(a.Perms))
 			}
 			return c.emitACL(n, b.String())

@@ -81,7 +81,7 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 		switch acl := edit.apply(n.acl); {
 		case client.IsMasked(acl):
 			return &hintedError{withPath(n.path, proto.ErrNoAuth), maskedHint}
-		case len(acl) == 0:
+		case client.IsEmptyACL(acl):
 			return &usageError{"the ACL of " + n.path + " would be empty: add another entry first"}
 		case !client.SameACL(acl, n.acl):
 			changes = append(changes, &aclChange{path: n.path, acl: acl, version: n.stat.Aversion})
@@ -170,7 +170,7 @@ type aclEdit struct {
 
 func (c *call) aclEdit() (e aclEdit, err error) {
 	if c.has("add") {
-		e.add, err = c.newACL(c.flags["add"])
+		e.add, err = c.newEntries(c.flags["add"])
 	}
 	if c.has("remove") && err == nil {
 		e.remove, err = parseACL(c.flags["remove"])
@@ -200,7 +200,9 @@ func (e aclEdit) apply(old []proto.ACL) (acl []proto.ACL) {
 	}
 	for _, a := range e.add {
 		for _, model := range e.like {
-			a.Perms &= permsOf(old, model.ID)
+			if a != proto.InheritMarker {
+				a.Perms &= permsOf(old, model.ID)
+			}
 		}
 		if i := indexOf(acl, a); i >= 0 {
 			acl[i].Perms |= a.Perms

@@ -201,6 +201,9 @@ func formatACL(acl []proto.ACL) string {
 				text += string(letter)
 			}
 		}
+		if a == proto.InheritMarker {
+			text = "inherit"
+		}
 		entries = append(entries, text)
 	}
 	return strings.Join(entries, ", ")
