@@ -102,8 +102,8 @@ func newCopyCommand() *cobra.Command {
 func (f *copyFlags) add(cmd *cobra.Command) {
 	flags, o := cmd.Flags(), &f.job.Options
 	flags.StringVar(&f.acl, "acl", "copy",
-		"ACLs: copy them, open (all nodes get the open ACL), or skip (only new nodes get the "+
-			"open ACL)")
+		"ACLs: copy them (from etcd: use a protected parent's), open (all nodes get the open "+
+			"ACL), or skip (only new nodes get the open ACL)")
 	flags.BoolVar(&o.Ephemerals, "ephemerals", false,
 		"also copy ephemeral nodes (in etcd: keys with a lease), as persistent ones")
 	flags.StringArrayVar(&o.Include, "include", nil,

@@ -103,7 +103,7 @@ func (z *zkStore) protect(ctx context.Context, ch *change) error {
 
 // overwrite makes a creation whose node exists already.
 func overwrite(ctx context.Context, c *client.Client, abs string, ch *change) (err error) {
-	isSecret := !mayRead(ch.acl, anyone)
+	isSecret := !ch.inherited && !mayRead(ch.acl, anyone)
 	if isSecret && ch.keepACL {
 		return nil // only a parent of included nodes has both, and it need not change
 	}
@@ -113,7 +113,11 @@ func overwrite(ctx context.Context, c *client.Client, abs string, ch *change) (e
 	if err == nil {
 		_, err = c.Set(ctx, abs, ch.data, client.AnyVersion)
 	}
-	if err == nil && !isSecret && !ch.keepACL {
+	if err != nil || isSecret || ch.keepACL {
+		return err
+	}
+	acl, _, err := c.ACL(ctx, abs)
+	if err == nil && !isInherited(ch.acl, acl) {
 		_, err = c.SetACL(ctx, abs, ch.acl, client.AnyVersion)
 	}
 	return err

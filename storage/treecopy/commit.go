@@ -125,6 +125,12 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 		m.report(changes)
 		return nil
 	}
+	if m.keysInherit {
+		var err error
+		if changes, err = m.inheritForKeys(ctx, changes); err != nil {
+			return err
+		}
+	}
 	return m.dst.write(ctx, changes, func(ch *change, err error) error {
 		switch {
 		case err == nil:

@@ -6,8 +6,8 @@ import "time"
 type ACLPolicy string
 
 // ACLCopy copies ACLs. ACLOpen gives every node the open ACL. ACLSkip gives new nodes the open ACL
-// and does not change the ACLs of existing nodes. A copy to or from etcd, which has no ACLs, always
-// uses ACLSkip.
+// and does not change the ACLs of existing nodes. A copy to or from etcd, which has no ACLs, never
+// changes those of existing nodes. With ACLCopy, it gives new nodes their [InheritedACL].
 const (
 	ACLCopy ACLPolicy = "copy"
 	ACLOpen ACLPolicy = "open"

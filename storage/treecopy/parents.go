@@ -28,12 +28,12 @@ func InheritedACL(ctx context.Context, c *client.Client, path string) ([]proto.A
 	return borrowZK(c, path).inheritedACL(ctx, path)
 }
 
-// inherit returns the ACL for a parent below a node with acl. That is the same ACL, so whoever can
-// create the parent can also create its children. But if acl lets anyone replace children anyway,
-// it is the open ACL: such an ACL of / usually grants nobody ADMIN.
-func inherit(acl []proto.ACL) ([]proto.ACL, error) {
+// ChildACL returns the ACL for a new node below one with acl. That is the same ACL, so whoever can
+// create the node can also create its children. But if acl lets anyone replace children anyway, it
+// is the open ACL: such an ACL of / usually grants nobody ADMIN.
+func ChildACL(acl []proto.ACL) ([]proto.ACL, error) {
 	switch {
-	case allows(acl, anyone, proto.PermCreate) && allows(acl, anyone, proto.PermDelete):
+	case !proto.IsProtected(acl):
 		return client.OpenACL(), nil
 	case client.IsMasked(acl):
 		return nil, ErrHiddenACL
@@ -54,7 +54,7 @@ func (z *zkStore) inheritedACL(ctx context.Context, abs string) (acl []proto.ACL
 		case errors.Is(err, proto.ErrNoAuth):
 			err = ErrHiddenACL
 		case err == nil:
-			acl, err = inherit(acl)
+			acl, err = ChildACL(acl)
 		}
 		if err == nil {
 			return acl, nil
@@ -114,7 +114,7 @@ func (p *Plan) inheritACLs(ctx context.Context, src treeSource, z *zkStore) (err
 		switch above, isPlanned := planned[parent(ch.path)]; {
 		case ch.kind != create || !src[ch.path].implied:
 		case isPlanned:
-			ch.acl, err = inherit(above)
+			ch.acl, err = ChildACL(above)
 		default:
 			ch.acl, err = z.inheritedACL(ctx, join(z.root, ch.path))
 		}

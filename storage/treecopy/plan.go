@@ -110,7 +110,7 @@ func (m *Mirror) aclFor(src *node) []proto.ACL {
 
 // planUpdate returns the changes for a node that both ends have.
 func (m *Mirror) planUpdate(v *visit) (changes []change) {
-	s, d, acl := v.src, v.dst, m.aclFor(v.src)
+	s, d, acl := v.src, v.dst, m.updatedACL(v)
 	nullDiffers := !m.emptyIsNull && (s.data == nil) != (d.data == nil)
 	dataDiffers := !bytes.Equal(s.data, d.data) || nullDiffers ||
 		(d.ephemeral && !s.ephemeral) // a put takes the key from its lease
@@ -135,6 +135,9 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		}
 	default:
 		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion, czxid: d.czxid}
+		if proto.Inherits(acl) != proto.Inherits(d.acl) {
+			m.plannedMarkers[v.path] = proto.Inherits(acl)
+		}
 		if dataDiffers && hasOtherReaders(d.acl, acl) {
 			changes[0].protection = new(ch)
 			// Only the protection checks the czxid, because the session may not read it afterwards.

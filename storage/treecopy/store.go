@@ -190,6 +190,8 @@ type change struct {
 	keepACL bool // create does not change the ACL of a node that exists already
 	mode    proto.CreateMode
 	ttl     int64
+	// inherited says that acl is the parent's, and not the source's.
+	inherited bool
 	// version is that of the data or the ACL when the node was compared, and revision that of the
 	// key, or 0 if it did not exist. czxid, unless it is 0, tells the node from a later one with
 	// the same name. Only a guarded store checks them.

@@ -218,7 +218,8 @@ func checkApplied(ctx context.Context, c *client.Client, abs string, ch *change)
 		acl, _, err = c.ACL(ctx, abs)
 	}
 	hasData := ch.kind == setACL || bytes.Equal(data, ch.data)
-	hasACL := ch.kind == setData || mayBeSameACL(ch.acl, acl)
+	hasACL := ch.kind == setData || mayBeSameACL(ch.acl, acl) ||
+		(ch.kind == create && isInherited(ch.acl, acl))
 	if err == nil && (ch.kind == remove || !hasData || !hasACL) {
 		return &nodeError{ErrChanged}
 	}

@@ -29,7 +29,7 @@ func TestIsMoreOpen(t *testing.T) {
 
 func TestParentIsOpenOnlyIfAnyoneMayReplaceIt(t *testing.T) {
 	acl := grant(anyone, proto.PermAll&^proto.PermCreate)
-	got, err := inherit(acl)
+	got, err := ChildACL(acl)
 	require.NoError(t, err)
 	assert.Equal(t, acl, got)
 }
@@ -85,5 +85,28 @@ func TestOnlyChangesWithoutAResponseAreUnconfirmed(t *testing.T) {
 			assert.ErrorIs(t, z.send(s.ctx, 7, request), s.err, name)
 		}
 		assert.Equal(t, s.want, got, name)
+	}
+}
+
+// After a lost response, a creation is sent again and finds its own node.
+func TestRepeatedCreationKeepsInheritedACL(t *testing.T) {
+	ctx, z := t.Context(), openStore(t, servertest.Start(t))
+	local := proto.ACL{Perms: proto.PermAll, ID: proto.ID{Scheme: "ip", ID: "127.0.0.1"}}
+	acl := []proto.ACL{local, proto.InheritMarker}
+	_, err := z.session().SetACL(ctx, "/", acl, client.AnyVersion)
+	require.NoError(t, err)
+	changeNodes(t, z, "/a")
+	ch := change{kind: create, path: "/a", data: []byte("znode"), acl: client.OpenACL()}
+	key := change{kind: create, path: "/a", data: []byte("key"), acl: acl, keepACL: true, inherited: true}
+	for _, c := range []struct {
+		change
+		guarded bool
+	}{{ch, false}, {ch, true}, {key, false}} {
+		z.guarded = c.guarded
+		require.NoError(t, z.applyChange(ctx, z.session(), &c.change))
+		n, err := z.read(ctx, "/a", true)
+		require.NoError(t, err)
+		assert.Equal(t, c.data, n.data)
+		assert.Equal(t, acl, n.acl)
 	}
 }
