@@ -32,12 +32,15 @@ func TestRecoveryFollowsTheOtherFields(t *testing.T) {
 		before := n.Append(nil)
 		n.Recovery = recovery
 		n.Recovery.Holders, n.Recovery.Ensemble, n.Recovery.Lineage = "1 2 3", "id", "[]"
-		n.Recovery.NeedsConsent = true
+		n.Recovery.NeedsConsent, n.Recovery.Inherits = true, true
 		b := n.Append(nil)
 		assert.Equal(t, before, b[:len(before)], "the bytes that release 0.3.0 reads")
 		var got Notification
 		require.NoError(t, got.Decode(b))
 		assert.Equal(t, n, got)
+		b, n.Recovery.Inherits = b[:len(b)-1], false
+		require.NoError(t, got.Decode(b))
+		assert.Equal(t, n, got, "the bytes that release 0.10.0 sends")
 		b, n.Recovery.Ensemble, n.Recovery.Lineage = b[:len(b)-9-len("id[]")], "", ""
 		n.Recovery.NeedsConsent = false
 		require.NoError(t, got.Decode(b))

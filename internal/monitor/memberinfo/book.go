@@ -22,6 +22,7 @@ type Book struct {
 	mu     sync.Mutex
 	own    string
 	others map[proto.ServerID]announcement
+	older  map[proto.ServerID]bool // see [Member].Older
 }
 
 type announcement struct {
@@ -57,10 +58,24 @@ func (b *Book) Hear(c *quorum.Config, from proto.ServerID, text string) {
 	b.others[from] = announcement{text, time.Now()}
 }
 
-// Lose records that a member is down. Its ports are kept.
+// HearVote records the capabilities in a notification. Every voter sends one when it starts.
+func (b *Book) HearVote(from proto.ServerID, n *proto.Notification) {
+	if !n.Recovery.Exists && n.Zxid < 0 {
+		return // an observer or a command asks for the leader
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.older == nil {
+		b.older = map[proto.ServerID]bool{}
+	}
+	b.older[from] = !n.Recovery.Inherits
+}
+
+// Lose records that a member is down. Its ports are kept. It may return as another release.
 func (b *Book) Lose(id proto.ServerID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	delete(b.older, id)
 	if a, ok := b.others[id]; ok {
 		b.others[id] = announcement{text: a.text}
 	}
@@ -72,6 +87,7 @@ func (b *Book) Roster(self proto.ServerID, c *quorum.Config) *Roster {
 	if c != nil {
 		r = FromConfig(self, c)
 	}
+	r.Inherits = true
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range r.Members {
@@ -81,6 +97,7 @@ func (b *Book) Roster(self proto.ServerID, c *quorum.Config) *Roster {
 			a = announcement{b.own, time.Now()}
 		}
 		m.Heard = time.Since(a.at) < heardFor
+		m.Older = b.older[m.ID]
 		var p Ports
 		if json.Unmarshal([]byte(a.text), &p) == nil {
 			m.Announce(p)

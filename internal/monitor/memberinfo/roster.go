@@ -35,6 +35,8 @@ type Roster struct {
 	Guessable int `json:"guessableSessions,omitempty"`
 	// Time is the server's clock, in milliseconds since 1970. Only the answer to [Word] has it.
 	Time int64 `json:"time,omitempty"`
+	// Inherits says that the server obeys [proto.InheritMarker], and sets [Member].Older.
+	Inherits bool `json:"inherits,omitempty"`
 }
 
 // Source is a server that knows the ports of the members.
@@ -53,6 +55,8 @@ type Member struct {
 	// Announced says that the member has named its ports itself, so it has no others.
 	Announced bool `json:"announced"`
 	Heard     bool `json:"heard"` // its heartbeats arrive now
+	// Older says that the member is running, and would ignore [proto.InheritMarker] as a leader.
+	Older bool `json:"older,omitempty"`
 	Ports
 }
 
@@ -99,6 +103,16 @@ func (r *Roster) Member(id proto.ServerID) *Member {
 		}
 	}
 	return nil
+}
+
+// OlderVoters returns the voters that would ignore [proto.InheritMarker] as leaders.
+func (r *Roster) OlderVoters() (ids []proto.ServerID) {
+	for i := range r.Members {
+		if m := &r.Members[i]; m.Older && !m.Observer {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // Announce sets the ports that the member has named. Client ports in its server line stay, because

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/proto"
 	"zebu/quorum"
 )
 
@@ -54,4 +55,20 @@ func TestPromotionMarkIsNoClientPort(t *testing.T) {
 	c.Members[1].DeferVote()
 	c.Members[1].Observer = false
 	assert.Empty(t, FromConfig(1, c).Member(2).SecureClient)
+}
+
+func TestOlderVoters(t *testing.T) {
+	c, err := quorum.ParseConfig("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n" +
+		"server.4=d:1:2:observer\n")
+	require.NoError(t, err)
+	var b Book
+	b.HearVote(2, &proto.Notification{})
+	b.HearVote(3, &proto.Notification{Recovery: proto.SenderRecovery{Exists: true}, Zxid: -1})
+	b.HearVote(4, &proto.Notification{})
+	assert.Equal(t, []proto.ServerID{2, 3}, b.Roster(1, c).OlderVoters())
+
+	b.HearVote(2, &proto.Notification{Recovery: proto.SenderRecovery{Exists: true, Inherits: true}})
+	b.Lose(3)
+	b.HearVote(3, &proto.Notification{Leader: 3, Zxid: -1}) // a command on its host
+	assert.Empty(t, b.Roster(1, c).OlderVoters())
 }

@@ -76,6 +76,7 @@ func (s *Set) ReceiveNotifications() {
 	for _, ev := range s.mesh.Events() {
 		switch ev := ev.(type) {
 		case transport.Received:
+			s.env.Ports.HearVote(ev.From, &ev.Notification)
 			if err := s.member.HandleNotification(ev.From, &ev.Notification); err != nil {
 				s.env.Log.Warn("ignoring an invalid notification",
 					zap.Int64("from", int64(ev.From)), zap.Error(err))
