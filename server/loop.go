@@ -231,6 +231,7 @@ func (l *loop) finish(blocked bool) {
 	}
 	l.reportEphemerals()
 	l.reportExhausted()
+	l.reportUninherited()
 	l.obeyLimits()
 	l.proposed.Store(int64(l.replica.Proposed()))
 	if counts := l.replica.LeaseCounts(); counts != *l.leases.Load() {

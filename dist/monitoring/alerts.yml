@@ -72,6 +72,13 @@ groups:
           summary: "the data of {{ $labels.instance }} differs from the leader's"
           description: Run zebu status and zebu doctor.
           runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebudigestmismatch
+      - alert: ZebuOpenZnodes
+        expr: increase(zebu_uninherited_znode_count[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} saw an older leader create open znodes below inherit"
+          description: Upgrade all voters. zebu doctor lists the znodes.
+          runbook_url: file:///usr/share/doc/zebu/docs/troubleshooting.md#zebuopenznodes
       - alert: ZebuSlowDisk
         expr: >-
           rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m]) > 50

@@ -24,6 +24,7 @@ const (
 	LeaseExpired   Kind = "lease-expired"
 	SlowRequest    Kind = "slow-request"
 	SlowDisk       Kind = "slow-disk"
+	OpenZnode      Kind = "open-znode" // an older leader has ignored inherit
 	Damage         Kind = "damage"
 	Stall          Kind = "stall"   // the server has made no progress
 	Limit          Kind = "limit"   // a client has reached a limit
@@ -71,6 +72,7 @@ var kinds = map[Kind]rules{
 	SessionExpired: {level: zapcore.InfoLevel, keep: 2000, rate: rate{1000, 10}},
 	LeaseExpired:   {level: zapcore.InfoLevel, keep: 1000, rate: rate{100, 1}},
 	SlowDisk:       {level: zapcore.WarnLevel, keep: 500, rate: rate{10, 0.2}},
+	OpenZnode:      {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
 	Damage:         {level: zapcore.WarnLevel, keep: 100, rate: rate{20, 0.2}},
 	Stall:          {level: zapcore.WarnLevel, keep: 100, rate: rate{10, 0.2}},
 	Flood:          {level: zapcore.InfoLevel, keep: 500, rate: rate{20, 0.2}},

@@ -155,6 +155,9 @@ type Server struct {
 	// Only on a follower: transactions applied before the leader's COMMIT.
 	EarlyCommits *Counter `metric:"zebu_early_commit_count"`
 
+	// Open znodes that an older leader has created below a parent with the marker for inheritance.
+	Uninherited *Counter `metric:"zebu_uninherited_znode_count"`
+
 	// Damage in the files. ZooKeeper does not have these metrics either.
 
 	DamageFound    *Counter `metric:"zebu_damage_found_count"`

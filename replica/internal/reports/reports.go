@@ -32,6 +32,8 @@ type Collector struct {
 	postponed []postponed     // reports of transactions that are not known to be committed
 	ttl       znode.TTLCounts // nodes with a TTL created and deleted since TakeTTLCounts
 	expiries  pendingExpiries
+
+	uninherited znode.Uninherited // since TakeUninherited
 }
 
 // batch holds reports, which are the recorded effects of transactions. Each list is oldest first.
@@ -55,11 +57,15 @@ func (c *Collector) AddChange(ch *znode.Change, watches int) {
 	c.ready.changes = append(c.ready.changes, TriggeredWatch{ch.Type, ch.Path, ch.Size, watches})
 }
 
-// AddResult records the effects of a transaction that trigger no watches: TTL counts and ACL
-// changes.
+// AddResult records the effects of a transaction that trigger no watches: TTL counts, ACL changes
+// and nodes that have not inherited.
 func (c *Collector) AddResult(res *znode.Result) {
 	c.ttl.Created += res.TTL.Created
 	c.ttl.Deleted += res.TTL.Deleted
+	if open := &res.Uninherited; open.Count > 0 {
+		c.uninherited.Count += open.Count
+		c.uninherited.Path = strings.Clone(open.Path)
+	}
 	if res.Type == proto.OpSetACL { // a multi cannot contain a setACL
 		c.ready.changes = append(c.ready.changes, TriggeredWatch{Path: res.Path})
 	}
@@ -102,6 +108,13 @@ func (c *Collector) TakeTTLCounts() znode.TTLCounts {
 	counts := c.ttl
 	c.ttl = znode.TTLCounts{}
 	return counts
+}
+
+// TakeUninherited returns the nodes that have not inherited their ACL since the last call.
+func (c *Collector) TakeUninherited() znode.Uninherited {
+	open := c.uninherited
+	c.uninherited = znode.Uninherited{}
+	return open
 }
 
 // Position marks how many reports of each kind have been collected, so that [Collector.Postpone]

@@ -11,6 +11,7 @@ tests:
       - {series: 'looking_count{job="good"}', values: 1+0x30}
       - {series: 'zebu_problems{job="good"}', values: 0+0x30}
       - {series: 'zebu_etcd_keys_differ{job="good"}', values: 0+0x30}
+      - {series: 'zebu_uninherited_znode_count{job="good"}', values: 0+0x30}
       - {series: 'digest_mismatches_count{job="good"}', values: 0+0x30}
       - {series: 'fsynctime_count{job="good"}', values: 0+10x30}
       - {series: 'fsynctime_sum{job="good"}', values: 0+20x30}
@@ -29,6 +30,7 @@ tests:
       - {series: 'looking_count{job="bad"}', values: 1+1x30}
       - {series: 'zebu_problems{job="bad"}', values: 1+0x30}
       - {series: 'zebu_etcd_keys_differ{job="bad"}', values: 1+0x30}
+      - {series: 'zebu_uninherited_znode_count{job="bad"}', values: 0+1x30}
       - {series: 'digest_mismatches_count{job="bad"}', values: 1+0x30}
       - {series: 'fsynctime_count{job="bad"}', values: 0+10x30}
       - {series: 'fsynctime_sum{job="bad"}', values: 0+900x30}
@@ -45,4 +47,4 @@ tests:
       - expr: count by (job) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
-          - {labels: '{job="bad"}', value: 13}
+          - {labels: '{job="bad"}', value: 14}
