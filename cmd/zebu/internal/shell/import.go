@@ -50,6 +50,7 @@ func importTree(ctx context.Context, c *call) error {
 	if err != nil {
 		return im.explain(err)
 	}
+	c.warnOfIgnoredInherit(ctx, nodes)
 	if err := plan.Apply(ctx, im.report); err != nil {
 		im.reportStopped(len(plan.Steps()), err)
 		return im.explain(err)

@@ -111,7 +111,7 @@ func (c *call) mode() (proto.CreateMode, int64, error) {
 
 func create(ctx context.Context, c *call) error {
 	path := c.args[0]
-	n := client.Create{Path: path, ACL: client.OpenACL()}
+	n := client.Create{Path: path}
 	var err error
 	if n.Mode, n.TTL, err = c.mode(); err != nil {
 		return err
@@ -128,12 +128,15 @@ func create(ctx context.Context, c *call) error {
 			return err
 		}
 	}
-	made, _, err := c.zk.Create(ctx, n)
+	if err := c.checkInherit(ctx, n.ACL); err != nil {
+		return err
+	}
+	made, err := c.createNode(ctx, n)
 	if err == proto.ErrNoNode && c.has("p") {
 		if err := treecopy.CreateParents(ctx, c.zk, path); err != nil {
 			return withNode(path, err)
 		}
-		made, _, err = c.zk.Create(ctx, n)
+		made, err = c.createNode(ctx, n)
 	}
 	if err != nil {
 		if p := parent(path); err == proto.ErrNoNode {
@@ -146,6 +149,17 @@ func create(ctx context.Context, c *call) error {
 	}
 	c.printInfo("Created %s", made)
 	return nil
+}
+
+// createNode creates n and returns its path. If n has no ACL, it gets the default.
+func (c *call) createNode(ctx context.Context, n client.Create) (made string, err error) {
+	if n.ACL == nil {
+		if n.ACL, err = c.defaultACL(ctx, n.Path); err != nil {
+			return "", err
+		}
+	}
+	made, _, err = c.zk.Create(ctx, n)
+	return made, err
 }
 
 // missingParent is the error of a create whose parent node does not exist.

@@ -29,6 +29,9 @@ func setACL(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkAddedInherit(ctx, path, acl); err != nil {
+		return err
+	}
 	if c.has("R") {
 		return c.replaceACLs(ctx, acl, version)
 	}
@@ -71,6 +74,9 @@ func (c *call) replaceACLs(ctx context.Context, acl []proto.ACL, version int32) 
 func (c *call) editACLs(ctx context.Context, version int32) error {
 	edit, err := c.aclEdit()
 	if err != nil {
+		return err
+	}
+	if err := c.checkAddedInherit(ctx, c.args[0], edit.add); err != nil {
 		return err
 	}
 	var changes []*aclChange
