@@ -56,6 +56,7 @@ func (c *Collector) Collect(ctx context.Context, state *State) {
 	if source != nil && c.MaxNodes > 0 {
 		state.tree, state.treeErr = c.readTree(ctx, source.Addr)
 	}
+	c.collectOlderVoters(ctx, state)
 }
 
 // These keys of a server's failures say which checks are missing.

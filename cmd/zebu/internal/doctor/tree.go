@@ -156,6 +156,7 @@ func (t *tree) add(n node) {
 	if t.clickHouse == "" && isClickHouse(&n) {
 		t.clickHouse = n.path
 	}
+	t.hasMarker = t.hasMarker || proto.Inherits(n.acl)
 	t.hasKeeperPath = t.hasKeeperPath || n.path == proto.KeeperPath
 	if slices.Contains(n.children, "migration") {
 		t.migrations = append(t.migrations, n.path)
