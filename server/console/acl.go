@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"zebu/internal/client"
+	"zebu/internal/monitor/journal"
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
 	"zebu/replica"
 	"zebu/server/httpaccess"
@@ -57,6 +59,9 @@ func (c *console) setACL(r *request, in *aclEdit) (any, error) {
 			return nil, err
 		}
 	}
+	if err := checkInherit(old, acl, c.Server.Roster()); err != nil {
+		return nil, err
+	}
 	if in.Preview {
 		return c.previewACL(r, in.Path, old, acl), nil
 	}
@@ -64,6 +69,22 @@ func (c *console) setACL(r *request, in *aclEdit) (any, error) {
 		_, err := s.SetACL(r.ctx, in.Path, acl, in.ACLVersion)
 		return err
 	})
+}
+
+// checkInherit refuses the marker for inheritance alone, and adding it while a voter ignores it.
+func checkInherit(old, acl []proto.ACL, members *memberinfo.Roster) error {
+	if client.IsEmptyACL(acl) {
+		return fail(http.StatusBadRequest, "Inheritance alone grants nothing. Add an entry.")
+	}
+	if !proto.Inherits(acl) || proto.Inherits(old) {
+		return nil
+	}
+	if older := members.OlderVoters(); len(older) > 0 {
+		return fail(http.StatusBadRequest, "Inheritance is not supported by "+
+			journal.NameServers(older)+". While Apache ZooKeeper or an older zebu leads, new "+
+			"znodes are open to anyone. Upgrade all voters first.")
+	}
+	return nil
 }
 
 // loadedACL returns the ACL that the user has loaded, if it still applies and may be changed.

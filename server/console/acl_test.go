@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"zebu/internal/monitor/memberinfo"
 	"zebu/proto"
 	"zebu/test/harness/must"
 )
@@ -81,4 +83,24 @@ func TestPreviewWarnsOfLosingTheName(t *testing.T) {
 	f.want(asOwner, "znode/acl", preview(1, open), 200, `"unnamed":true`)
 	owner := object{"keep": 0, "perms": proto.PermAll}
 	f.want(asOwner, "znode/acl", preview(1, open, owner), 200, `"unnamed":false`)
+}
+
+func TestEditInherit(t *testing.T) {
+	f := start(t)
+	f.create("/a", "", creatorACL...)
+	czxid := get[znodeDetails](f, asOwner, "znode/get", object{"path": "/a"}).Czxid
+	edit := func(acl ...object) object { return object{"path": "/a", "czxid": czxid, "acl": acl} }
+	marker := object{"scheme": "ip", "id": proto.InheritMarker.ID.ID, "perms": proto.PermWrite}
+	f.want(asOwner, "znode/acl", edit(marker), 400, "alone")
+	f.want(asOwner, "znode/acl", edit(object{"keep": 0, "perms": proto.PermAll}, marker), 200)
+	f.create("/a/b", "", proto.ACL{Perms: proto.PermAll, ID: anyone})
+	f.want(asGuest, "znode/get", object{"path": "/a/b"}, 403)
+}
+
+func TestInheritIsNotAddedWithOlderVoter(t *testing.T) {
+	members := &memberinfo.Roster{Members: []memberinfo.Member{{ID: 1}, {ID: 2, Older: true}}}
+	marked := []proto.ACL{creatorACL[0], proto.InheritMarker}
+	assert.ErrorContains(t, checkInherit(creatorACL, marked, members), "server 2")
+	assert.NoError(t, checkInherit(marked, marked, members))
+	assert.NoError(t, checkInherit(creatorACL, creatorACL, members))
 }

@@ -117,6 +117,7 @@ func (tb tab) lockOut() {
 	tb.press("Remove")
 	tb.press("Add an entry")
 	require.NoError(tb.t, errors.Join(tb.page.Type("ops"), tb.page.Key("Tab"), tb.page.Type("pw")))
+	tb.await(`(e => (e?.click(), e))(document.querySelector("input[name=inherit]"))`)
 	tb.press("Save…")
 	tb.awaitText("dialog .notice", "You will lock yourself out")
 	tb.press("Save anyway")
@@ -125,6 +126,12 @@ func (tb tab) lockOut() {
 	tb.awaitText("#details", "Sign in")
 	tb.signIn("ops", "pw")
 	tb.awaitText("#details", "digest:ops:x")
+	tb.awaitText("#details", "New children get this ACL")
+	tb.press("Edit ACL")
+	tb.await(`document.querySelector("input[name=inherit]:checked") &&
+		document.querySelectorAll("dialog .acl").length === 1`)
+	tb.press("Cancel")
+	tb.awaitDialogs(0)
 }
 
 // stopClient limits the test's own client, and then ends its session.

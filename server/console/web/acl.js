@@ -24,6 +24,13 @@ const examples = {
   world: "anyone",
 };
 
+/** The entry that makes the server give an ACL to new children. It matches no client. */
+const marker = {scheme: "ip", id: "255.255.255.255", perms: 2};
+const markerText = "New children get this ACL instead of the open one";
+
+/** @param {Entry} a */
+const isMarker = a => a.scheme === marker.scheme && a.id === marker.id && a.perms === marker.perms;
+
 /** @param {number} perms */
 const names = perms => permissions.filter((_, bit) => (perms >> bit) & 1).join(", ") || "none";
 
@@ -34,7 +41,7 @@ const identity = entry => code(oneLine(`${entry.scheme}:${entry.id}`));
 export const aclTable = acl =>
   table(
     ["Identity", "Permissions"],
-    acl.map(a => [identity(a), names(a.perms)]),
+    acl.map(a => (isMarker(a) ? [code("inherit"), markerText] : [identity(a), names(a.perms)])),
   );
 
 /** @returns {IdentityField} */
@@ -96,9 +103,13 @@ function warning(path, {lost, unnamed}) {
 
 /** @param {Loaded} node */
 const loadedFields = ({acl = []}) =>
-  acl.map((entry, keep) =>
-    entryField({element: identity(entry), read: () => ({...entry, keep})}, entry.perms),
-  );
+  acl.flatMap((entry, keep) => {
+    if (isMarker(entry)) return [];
+    return entryField({element: identity(entry), read: () => ({...entry, keep})}, entry.perms);
+  });
+
+/** @param {Loaded} node */
+const inherits = ({acl = []}) => acl.some(isMarker);
 
 /**
  * aclDialog edits an ACL. After a conflict it shows the other client's entries with the user's new
@@ -116,10 +127,13 @@ export function aclDialog(path, node, changed) {
     {},
     loaded.map(f => f.element),
   );
+  const inherit = h("input", {type: "checkbox", name: "inherit", checked: inherits(node) && ""});
   /** @param {import("./dialog.js").Failure} error */
   const rebase = async error => {
     if (!isConflict(error)) throw error;
+    const isEdited = inherit.checked !== inherits(node);
     node = await call("znode/get", {path});
+    if (!isEdited) inherit.checked = inherits(node);
     for (const field of loaded) field.element.remove();
     loaded = loadedFields(node);
     list.prepend(...loaded.map(f => f.element));
@@ -133,9 +147,11 @@ export function aclDialog(path, node, changed) {
   });
   const isPlain = location.protocol !== "https:";
   const hint = isPlain && muted("This page sends passwords unencrypted.");
-  const form = [list, h("div.row", {}, add, hint)];
+  const inheritField = h("label.check", {}, inherit, `Inherit. ${markerText}`);
+  const form = [list, h("div.row", {}, add, hint), inheritField];
   dialog(`ACL of ${oneLine(path)}`, form, "Save…", async () => {
     const entries = [...loaded, ...added].filter(f => f.element.isConnected).map(f => f.read());
+    if (inherit.checked) entries.push(marker);
     const edit = {path, czxid: node.czxid, aclVersion: node.aclVersion, acl: entries};
     const loss = warning(path, await call("znode/acl", {...edit, preview: true}).catch(rebase));
     const content = [loss && notice(loss), aclTable(entries), muted("Children keep their ACLs.")];
