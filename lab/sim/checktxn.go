@@ -126,6 +126,10 @@ func (c *checker) compareTree(h *Host, want *tree) {
 		var got proto.Stat
 		if n := tree.Lookup(s.path); n != nil {
 			tree.Stat(n, &got)
+			if list := aclOf(tree.ACL(n)); list != s.acl {
+				c.w.recordFailure("server %d at %s: %s has ACL %d, want %d",
+					h.id, lazyZxid(h.rep.Applied()), s.path, list, s.acl)
+			}
 		}
 		if got.EphemeralOwner != s.owner {
 			c.w.recordFailure("server %d at %s: %s has the owner %v, want %v",

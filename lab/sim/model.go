@@ -19,6 +19,7 @@ type node struct {
 type sequentialNode struct {
 	path  string
 	owner proto.SessionID
+	acl   acl
 }
 
 // tree is the state of the nodes that clients use.
@@ -185,6 +186,7 @@ func (m *model) create(a *action) ([]byte, proto.ErrCode) {
 	case key >= 0 && m.nodes[key].exists:
 		return nil, proto.ErrNodeExists
 	}
+	list = list.below(parent.acl)
 	z, now := m.hdr.Zxid, m.hdr.Time
 	stat := proto.Stat{Czxid: z, Mzxid: z, Pzxid: z, Ctime: now, Mtime: now}
 	stat.DataLength = int32(len(a.value))
@@ -197,7 +199,7 @@ func (m *model) create(a *action) ([]byte, proto.ErrCode) {
 	}
 	m.changeChildren(change{proto.EventNodeCreated, path, key, list}, +1)
 	if key < 0 {
-		m.sequential = append(m.sequential, sequentialNode{path, stat.EphemeralOwner})
+		m.sequential = append(m.sequential, sequentialNode{path, stat.EphemeralOwner, list})
 	} else {
 		m.nodes[key] = node{true, list, a.value, stat}
 	}
@@ -255,7 +257,7 @@ func (m *model) drop(key int) {
 func (m *model) dropSequential(which func(sequentialNode) bool) {
 	for _, n := range slices.Clone(m.sequential) {
 		if which(n) {
-			m.changeChildren(change{proto.EventNodeDeleted, n.path, -1, openToAll}, -1)
+			m.changeChildren(change{proto.EventNodeDeleted, n.path, -1, n.acl}, -1)
 			m.sequential = slices.DeleteFunc(m.sequential, func(o sequentialNode) bool {
 				return o == n
 			})

@@ -42,7 +42,7 @@ const (
 	openToAll         acl = iota
 	aliceOnly             // only alice has permissions
 	bobOnly               // only bob has permissions
-	readOnly              // everyone may read, alice has all permissions
+	readOnly              // everyone may read, alice has all permissions; children inherit it
 	noChildren            // everyone may read and write, bob may also create and delete children
 	sharedACL             // alice may read and write, bob may read and change the ACL
 	clientAddressOnly     // only clients at the clients' address may read
@@ -67,6 +67,7 @@ var (
 		readOnly: {
 			{Perms: proto.PermRead, ID: world},
 			{Perms: proto.PermAll, ID: digestOf[alice]},
+			proto.InheritMarker,
 		},
 		noChildren: {
 			{Perms: proto.PermRead | proto.PermWrite | proto.PermAdmin, ID: world},
@@ -101,6 +102,14 @@ func (a acl) resolve(u user) (acl, proto.ErrCode) {
 	return a, proto.ErrInvalidACL
 }
 
+// below returns the ACL of a new node that asks for a, if its parent has the given one.
+func (a acl) below(parent acl) acl {
+	if a == openToAll && slices.Contains(aclEntries[parent], proto.InheritMarker) {
+		return parent
+	}
+	return a
+}
+
 // aclOf returns the number of a node's ACL.
 func aclOf(entries []proto.ACL) acl {
 	for a := range aclEntries {
@@ -118,7 +127,7 @@ func (a acl) permits(u user, perm int32) bool {
 		return true
 	}
 	for _, e := range aclEntries[a] {
-		if e.Perms&perm == 0 {
+		if e.Perms&perm == 0 || e == proto.InheritMarker {
 			continue
 		}
 		if e.ID == world || e.ID.Scheme == "ip" || (e.ID == digestOf[u] && u != anonymous) {
