@@ -60,6 +60,10 @@ func (c *call) checkInherit(ctx context.Context, acl []proto.ACL) error {
 	if !proto.Inherits(acl) {
 		return nil
 	}
+	// Otherwise a server that comes up after the check would take the write.
+	if _, err := c.zk.Exists(ctx, "/", false); errors.Is(err, proto.ErrConnectionLoss) {
+		return withPath(c.args[0], err)
+	}
 	if older := c.olderVoters(ctx); older != "" {
 		return &hintedError{fmt.Errorf("inherit is not supported by %s", older),
 			"While Apache ZooKeeper or an older zebu leads, new nodes are open to anyone. " +

@@ -105,7 +105,10 @@ func TestCreateStaysOpenOnlyBelowRootAndForZkCli(t *testing.T) {
 	require.Zero(t, run(t, chroot, "create /chroot").code)
 	require.Zero(t, run(t, newRoot, "create /").code)
 	for path, want := range map[string]string{
-		"/top": open, "/t/zkcli": open, "/t/chroot": own, "/t/root": own,
+		"/top":      open,
+		"/t/zkcli":  open,
+		"/t/chroot": own,
+		"/t/root":   own,
 	} {
 		assert.Equal(t, path+want, run(t, o, "getAcl -R "+path).out)
 	}
@@ -194,4 +197,12 @@ func TestExportAndImportKeepInherit(t *testing.T) {
 	require.Zero(t, run(t, o, "setAcl /t --remove inherit").code)
 	require.Zero(t, run(t, o, open, "import", "-", "/t/app").code)
 	assert.Equal(t, "/t/app world:anyone:cdrwa\n", run(t, o, "getAcl -R /t/app").out)
+}
+
+func TestInheritIsNotCheckedWithoutSession(t *testing.T) {
+	o := startWithTree(t)
+	o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	got := run(t, o, "create /t '' "+teamACL)
+	assert.Equal(t, ExitConnection, got.code)
+	assert.NotContains(t, got.err, "Warning")
 }
