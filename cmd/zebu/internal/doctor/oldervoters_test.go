@@ -18,7 +18,7 @@ import (
 
 // TestOlderLeaderIsReported lets ZooKeeper lead a tree with the marker. Only zebu is asked.
 func TestOlderLeaderIsReported(t *testing.T) {
-	level.NeedAll(t)
+	level.NeedLong(t)
 	e := peertest.NewEnsemble(t, "zebu", "zebu", "3.9")
 	e.StartWithLeader(3)
 	e.Digests.Poll() // the test can end before the first periodic poll
