@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"zebu/proto"
@@ -127,20 +128,22 @@ func (m *model) doKeeper(a *action) (body []byte, err proto.ErrCode) {
 	return body, err
 }
 
-// removeRecursive deletes multiParent. Everybody may delete its children.
+// removeRecursive deletes multiParent. That needs the permission DELETE on each node itself.
 func (m *model) removeRecursive(a *action) proto.ErrCode {
-	n := &m.nodes[a.key]
+	n, child := &m.nodes[a.key], m.w.o.key(multiChild)
+	denies := func(list acl) bool { return !list.permits(m.user, proto.PermDelete) }
 	switch {
 	case !n.exists:
 		return proto.OK
 	case 1+n.stat.NumChildren > max(a.version, 1):
 		return proto.ErrNotEmpty
-	case !n.acl.permits(m.user, proto.PermDelete):
+	case denies(n.acl), denies(m.nodes[child].acl),
+		slices.ContainsFunc(m.sequential, func(s sequentialNode) bool { return denies(s.acl) }):
 		return proto.ErrNoAuth
 	}
 	m.unordered = true
 	m.dropSequential(func(sequentialNode) bool { return true })
-	if child := m.w.o.key(multiChild); m.nodes[child].exists {
+	if m.nodes[child].exists {
 		m.drop(child)
 	}
 	m.drop(a.key)
