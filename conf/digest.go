@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"crypto/md5"
 	"crypto/sha1"
 	"crypto/sha256"
@@ -18,6 +19,29 @@ func (a *Auth) DigestID(userPassword string) string {
 	h := a.newHash()
 	h.Write([]byte(userPassword))
 	return user + ":" + base64.StdEncoding.EncodeToString(h.Sum(nil))
+}
+
+// SuperDigestProblem says why no password can match SuperDigest, and how to correct that. It
+// returns "" if the setting is valid or absent. The text omits the value, which may be a password.
+func (a *Auth) SuperDigestProblem() string {
+	encoded, isSuper := strings.CutPrefix(a.SuperDigest, "super:")
+	sum, err := base64.StdEncoding.Strict().DecodeString(encoded)
+	switch {
+	case a.SuperDigest == "":
+		return ""
+	case !isSuper:
+		return `does not start with "super:", so no user can match it. ` + a.SuperDigestAdvice()
+	case err != nil || len(sum) != a.newHash().Size():
+		return "is not a hash, so no password can match it. " + a.SuperDigestAdvice()
+	}
+	return ""
+}
+
+// SuperDigestAdvice says how to make a value for SuperDigest.
+func (a *Auth) SuperDigestAdvice() string {
+	algorithm := strings.NewReplacer("sha-", "sha", "/", "-").Replace(strings.ToLower(a.DigestAlg))
+	return "Set it to super:HASH, where HASH is the output of: printf %s 'super:PASSWORD' | " +
+		"openssl dgst -" + cmp.Or(algorithm, "sha1") + " -binary | openssl base64 -A"
 }
 
 func (a *Auth) newHash() hash.Hash {

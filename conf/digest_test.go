@@ -26,3 +26,23 @@ func TestDigestAlgorithms(t *testing.T) {
 		assert.Equal(t, want, got, name)
 	}
 }
+
+func TestSuperDigestProblem(t *testing.T) {
+	const sha1 = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+	for _, c := range []struct{ algorithm, value, want string }{
+		{"SHA1", "", `^$`},
+		{"SHA1", sha1, `^$`},
+		{"SHA1", "super:secret", `^is not a hash.* dgst -sha1 `},
+		{"SHA1", "super:", `^is not a hash`},
+		{"SHA1", sha1[:len(sha1)-1], `^is not a hash`},
+		{"SHA1", sha1 + "!", `^is not a hash`},
+		{"SHA1", "root" + sha1[5:], `^does not start with "super:".* dgst -sha1 `},
+		{"SHA-512/224", sha1, `^is not a hash.* dgst -sha512-224 `},
+		{"SHA3-256", sha1, ` dgst -sha3-256 `},
+		{"SHA-256", (&Auth{DigestAlg: "SHA-256"}).DigestID("super:x"), `^$`},
+	} {
+		problem := (&Auth{DigestAlg: c.algorithm, SuperDigest: c.value}).SuperDigestProblem()
+		assert.Regexp(t, c.want, problem, c)
+		assert.NotContains(t, problem, "secret")
+	}
+}

@@ -107,6 +107,7 @@ func New(o Options) http.Handler {
 		"traffic":       call(c, reports, c.traffic),
 		"events":        call(c, reports, c.events),
 		"signin":        call(c, reports, c.signIn),
+		"signin/help":   call(c, reports, c.signInHelp),
 		"sessions":      call(c, sessions, c.sessions),
 		"session":       call(c, sessions, c.session),
 		"order/check":   call(c, giveOrders, c.checkOrders),

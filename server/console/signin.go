@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"zebu/conf"
 	"zebu/proto"
 	"zebu/server/httpaccess"
 	"zebu/znode"
@@ -59,6 +60,27 @@ func (c *console) signIn(r *request, _ *struct{}) (_ any, err error) {
 		a.Role = "user"
 	}
 	return a, nil
+}
+
+// signInHelp is what the page shows before the user signs in.
+type signInHelp struct {
+	// NoPassword says why no password of super can work. It is empty if one can.
+	NoPassword string `json:"noPassword,omitempty"`
+	// IsSuper is true if the browser has presented the certificate of the super user.
+	IsSuper bool `json:"isSuper,omitempty"`
+}
+
+func (c *console) signInHelp(r *request, _ *struct{}) (any, error) {
+	auth := &c.Config.Auth
+	subject, hasSubject := httpaccess.NewVisit(r.Request, "").Subject()
+	help := signInHelp{IsSuper: hasSubject && subject != "" && subject == auth.X509SuperUser}
+	if problem := auth.SuperDigestProblem(); problem != "" {
+		help.NoPassword = "The user super cannot sign in: " + conf.SuperDigestKey + " " + problem
+	} else if auth.SuperDigest == "" {
+		help.NoPassword = "The user super has no password, because zoo.cfg lacks " +
+			conf.SuperDigestKey + ". " + auth.SuperDigestAdvice()
+	}
+	return help, nil
 }
 
 func isNamedInACL(sub *znode.Subtree) bool {

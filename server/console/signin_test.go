@@ -66,3 +66,14 @@ func TestSignInNamesTheRoleOfTheChosenCredentials(t *testing.T) {
 	must.Get(f.zk.SetACL(t.Context(), "/", creatorACL, -1))(t)
 	assert.JSONEq(t, `{"role":"administrator"}`, signIn(owner))
 }
+
+func TestSignInHelpSaysWhyNoPasswordWorks(t *testing.T) {
+	for digest, want := range map[string]string{
+		"":                                   "has no password, because zoo.cfg lacks",
+		"super:secret":                       "is not a hash, so no password can match it. Set it to",
+		"super:D/InIHSb7yEEbrWz8b9l71RjZJU=": "{}",
+	} {
+		f := start(t, func(o *Options) { o.Config.Auth.SuperDigest = digest })
+		f.want(nil, "signin/help", nil, 200, want)
+	}
+}

@@ -103,8 +103,7 @@ func TestConsoleFromAnotherHost(t *testing.T) {
 	secure := remoteTab{t, must.Get(chromium.Open("https://zk1.test:8080/#znodes", 1280, 800))(t)}
 	secure.awaitText("this needs an administrator")
 	secure.press("Sign in")
-	secure.await(`(e => e && (e.value = "x509", e.dispatchEvent(new Event("change"))))(
-		document.querySelector("dialog select"))`)
+	secure.await(`document.querySelector("dialog select")?.value === "x509"`)
 	secure.await(`!document.querySelector("dialog").textContent.includes("plain HTTP")`)
 	secure.press("Sign in")
 	secure.awaitText("CN=ops · administrator")

@@ -103,7 +103,10 @@ function confirmUnknown(what) {
   return dialog(`Unknown ${what}`, notice(text, "warn"), "Sign in anyway", () => true);
 }
 
-function askForZnodes(fields, user, password) {
+async function askForZnodes(fields, user, password) {
+  // If this fails, signing in shows the reason.
+  const {noPassword, isSuper} = await call("signin/help").catch(() => ({}));
+  if (noPassword) fields.prepend(notice(noPassword, "warn"));
   const onchange = () => (fields.hidden = user.disabled = scheme.value !== "digest");
   const scheme = h(
     "select",
@@ -111,6 +114,10 @@ function askForZnodes(fields, user, password) {
     h("option", {value: "digest"}, "User and password (digest)"),
     h("option", {value: "x509"}, "My certificate (x509)"),
   );
+  if (isSuper) {
+    scheme.value = "x509";
+    onchange();
+  }
   const help = muted(
     "The administrator is the user super. Viewers can see only traffic and events.",
   );
