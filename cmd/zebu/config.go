@@ -18,9 +18,10 @@ import (
 func newConfigCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Check and print configurations",
+		Short: "Create, check and print configurations",
 	}
-	cmd.AddCommand(newConfigCheckCommand(), newConfigGetCommand(), newConfigDefaultCommand())
+	cmd.AddCommand(newConfigInitCommand(), newConfigCertCommand(),
+		newConfigCheckCommand(), newConfigGetCommand(), newConfigDefaultCommand())
 	return cmd
 }
 

@@ -1,5 +1,5 @@
-// Package ca makes certificate authorities and certificates, for tests, 'zebu ensemble --tls' and
-// etcd's --auto-tls.
+// Package ca makes certificate authorities and certificates, for tests, 'zebu config init',
+// 'zebu ensemble --tls' and etcd's --auto-tls.
 package ca
 
 import (
