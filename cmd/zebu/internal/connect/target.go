@@ -90,8 +90,23 @@ func (t *Target) setDial() {
 	}
 }
 
-func (t *Target) hasServerCerts() bool {
-	return t.local != nil && t.local.Client.SecureAddr.IsSet()
+func (t *Target) hasServerCerts() bool { return t.localSecurePort() != "" }
+
+// localSecurePort returns the TLS client port of this machine's server, or "". A new host has no
+// myid to select its server line, so the first line with such a port counts.
+func (t *Target) localSecurePort() string {
+	switch c := t.local; {
+	case c == nil:
+	case c.Client.SecureAddr.IsSet():
+		return strconv.Itoa(c.Client.SecureAddr.Port)
+	case c.Quorum.Self() == nil:
+		for _, m := range c.Quorum.Config.Members {
+			if m.SecureClient.Port != 0 {
+				return strconv.Itoa(m.SecureClient.Port)
+			}
+		}
+	}
+	return ""
 }
 
 // usesTLS reports whether Dial uses TLS for the address of a client port.
@@ -100,7 +115,7 @@ func (t *Target) usesTLS(addr string) bool {
 		return t.wantsTLS
 	}
 	_, known := t.secure.Load(addr)
-	return known || strings.HasSuffix(addr, ":"+strconv.Itoa(t.local.Client.SecureAddr.Port))
+	return known || strings.HasSuffix(addr, ":"+t.localSecurePort())
 }
 
 // ClientPorts returns the client ports of the named servers. It connects only if the user has named
