@@ -63,7 +63,8 @@ func (c *Certificate) Steps() string {
 		next = "It has all permissions. Import " + bundleFile + " into your browser again."
 	case c.Kind == Host && c.Renewed:
 		next = "Copy that directory to the host, and run this there. No restart is needed.\n\n" +
-			fmt.Sprintf("  sudo install -o zebu -m 600 %s/ca.crt %[1]s/tls.* /etc/zebu", c.Name)
+			fmt.Sprintf("  sudo install -o zebu -m 600 %s/ca.crt %[1]s/tls.* /etc/zebu", c.Name) +
+			"\n\nFor a reinstalled host, see docs/operations.md#preparing-a-new-host."
 	case c.Kind == Host:
 		next = "The host also needs the current settings: see docs/operations.md#preparing-a-new-host."
 	}
