@@ -37,7 +37,7 @@ var docsHead = strings.ReplaceAll(`# Configuration settings
 
 <!-- Written by go test ./conf -run TestDocs -update from the table of keys and conf/meanings.txt. -->
 
-[Production](../production.md) has a complete ´zoo.cfg´. ´zebu config check FILE´ prints each
+[Security](../security.md#use-your-own-ca) has a complete ´zoo.cfg´. ´zebu config check FILE´ prints each
 setting's value and source. Settings are read only at startup.
 
 Most settings can also be a Java system property. Pass it as ´-Dname=value´ to ´zebu server´, or in

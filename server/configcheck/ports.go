@@ -89,7 +89,7 @@ func warnOfAdminPassword(c *conf.Config) {
 		c.Warn(conf.Warning{
 			Source:   c.SourceOf(conf.SuperDigestKey),
 			Key:      conf.SuperDigestKey,
-			Message:  "is not set, but the " + needsSuper + ". See docs/production.md#2-add-a-password",
+			Message:  "is not set, but the " + needsSuper + ". See docs/security.md#add-a-password",
 			Severity: conf.Serious,
 		})
 	}

@@ -34,17 +34,23 @@ const selectCertificate = `{"profile": {"content_settings": {"exceptions": {
 
 // WithCertificate presents the client certificate of a directory with tls.crt and tls.key, and
 // trusts its ca.crt. It works only on Linux, where Chromium has these in the user's NSS database.
+// If the directory has the tls.p12 of 'zebu config cert', Chromium gets that file.
 func WithCertificate(dir string) Option {
 	return func(cmd *exec.Cmd, profile string) error {
 		database, settings := filepath.Join(profile, ".pki/nssdb"), filepath.Join(profile, "Default")
 		bundle, nss := filepath.Join(profile, "client.p12"), "sql:"+database
+		export := []string{"openssl", "pkcs12", "-export", "-in", "tls.crt", "-inkey", "tls.key",
+			"-passout", "pass:", "-out", bundle}
+		password, err := os.ReadFile(filepath.Join(dir, "tls.p12.password"))
+		if err == nil {
+			export = []string{"cp", "tls.p12", bundle}
+		}
 		for _, args := range [][]string{
 			{"mkdir", "-p", database, settings},
-			{"openssl", "pkcs12", "-export", "-in", "tls.crt", "-inkey", "tls.key",
-				"-passout", "pass:", "-out", bundle},
+			export,
 			{"certutil", "-d", nss, "-N", "--empty-password"},
 			{"certutil", "-d", nss, "-A", "-n", "authority", "-t", "C,,", "-i", "ca.crt"},
-			{"pk12util", "-d", nss, "-i", bundle, "-W", ""},
+			{"pk12util", "-d", nss, "-i", bundle, "-W", strings.TrimSpace(string(password))},
 		} {
 			step := exec.Command(args[0], args[1:]...)
 			if step.Err != nil {

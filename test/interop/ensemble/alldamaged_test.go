@@ -61,8 +61,8 @@ func TestRecoveryPageWhenTwoAreEmptied(t *testing.T) {
 	zk2.run("zebu cli create /kept yes")
 	zk1.run("kill -9 $service; wait; rm -r /var/lib/zebu/version-2")
 	zk3.run("kill -9 $service; wait; rm -r /var/lib/zebu/version-2 $logs/version-2")
-	zk1.run("echo db.autocreate=false >>/etc/zebu/zoo.cfg; systemctl start zebu")
-	zk3.run("systemctl start zebu")
+	zk1.run("systemctl start zebu")
+	zk3.run("sed -i /^db.autocreate/d /etc/zebu/zoo.cfg; systemctl start zebu")
 
 	zk1.awaitAdvice("zk2:2181 has the most data")
 	zk2.follow("recovery.md", "Accepting data loss", "4. Check")
@@ -126,11 +126,12 @@ func startWithDataLogDir(t *testing.T, flags string) []*machine {
 	}
 	all[0].follow("production.md", "3. Start")
 	all[1].follow("production.md", "3. Start")
-	all[2].run("logs=/mnt/zebu-log; mount -t tmpfs none /mnt; mkdir $logs /var/lib/home")
-	all[2].run("cp zoo.cfg super.auth /var/lib/home; cd /var/lib/home")
-	all[2].run("echo dataLogDir=$logs >>zoo.cfg")
+	all[2].run("logs=/mnt/zebu-log; mount -t tmpfs none /mnt; mkdir $logs")
+	all[2].run("echo dataLogDir=$logs >>zk3/zoo.cfg; touch $logs/initialize")
 	all[2].follow("production.md", "3. Start")
 	all[0].follow("production.md", "4. Check")
-	all[0].run("unset ZEBU_SERVER ZEBU_AUTH")
+	for _, m := range all {
+		m.run(". ensemble/env; ZEBU_SERVER=" + m.name())
+	}
 	return all
 }

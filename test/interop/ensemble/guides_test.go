@@ -62,9 +62,9 @@ func (m *machine) await(script string) {
 // roles, and no message.
 func (m *machine) awaitRoles(further ...string) {
 	m.t.Helper()
-	table := "SERVER …\n"
+	table := "SERVER …\nTLS OF …\n"
 	for _, role := range append([]string{"leader", "follower", "follower"}, further...) {
-		table += "zk1:2181 1 " + role + " …\n" // the comparison ignores numbers
+		table += "zk1:2181 1 " + role + " …\nzk1:2181 364 true none\n" // the comparison ignores numbers
 	}
 	m.do(step{script: "zebu status", output: table, checked: true, options: []string{"retry"}})
 }
@@ -75,7 +75,7 @@ func startProduction(all []*machine) {
 		m.follow("production.md", "3. Start")
 	}
 	for _, m := range all {
-		m.run("export ZEBU_SERVER=zk1 ZEBU_AUTH=@super.auth")
+		m.run(". ensemble/env")
 	}
 	all[0].await("zebu status --server zk1,zk2,zk3")
 }
@@ -176,7 +176,7 @@ func followDubbo(all []*machine) {
 
 func followEtcd(all []*machine) {
 	m := all[0]
-	m.run("echo '" + firstBlock(m.t, "etcd.md", "Enabling the API") + "' >>zoo.cfg")
+	m.run("echo '" + firstBlock(m.t, "etcd.md", "Enabling the API") + "' | tee -a zk?/zoo.cfg")
 	startProduction(all)
 	m.follow("etcd.md", "Enabling the API")
 }
@@ -243,6 +243,7 @@ func followOperations(all []*machine) {
 	startProduction(all)
 	all[0].follow("operations.md", "Rebalancing connections", "Moving the leader")
 	all[0].awaitRoles()
+	all[3].prepareLike(all[0], "")
 	all[3].follow("operations.md", "Adding a server")
 	all[3].awaitRoles("observer")
 	all[3].follow("operations.md", "Removing a server")

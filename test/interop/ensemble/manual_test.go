@@ -8,10 +8,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"zebu/test/harness/must"
 	"zebu/test/harness/peers"
 	"zebu/test/harness/peertest"
 	"zebu/test/harness/wait"
@@ -46,12 +48,13 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	for _, m := range all {
 		m.follow("production.md", "3. Start")
 	}
-	zk1.follow("production.md", "4. Check")
-	zk1.follow("production.md", "Checklist")
-	zk1.run("unset ZEBU_SERVER ZEBU_AUTH")
-	zk1.run("zebu backup ./local")
-	zk1.run("zebu backup ./stolen --auth ip 2>&1 | grep 'access denied'")
+	zk1.follow("production.md", "4. Check", "5. Set up", "Checklist")
+	zk1.run("sudo zebu backup ./local")
+	zk1.run("sudo zebu backup ./stolen --auth ip 2>&1 | grep 'access denied'")
 	zk1.run("zebu cli create /kept yes")
+	for _, m := range all {
+		m.run(". ensemble/env; echo maxClientCnxns=70 >>/etc/zebu/zoo.cfg")
+	}
 
 	const oneLost, add, check = "Wiping and resyncing one server", "3. Add", "4. Check"
 	zk3.expectRefusal(oneLost, 3, "server 3 is a serving member")
@@ -61,6 +64,7 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk3.expectRefusal(oneLost, 1, "the file myid has 3")
 	zk3.follow("recovery.md", oneLost, check)
 	zk3.run("kill -9 $service; wait; rm -r /var/lib/zebu/* /etc/zebu/*")
+	zk3.prepareLike(zk1, "")
 	zk3.follow("recovery.md", "On a new host", check)
 
 	// The first server loses its disk, and the third comes back with its old data.
@@ -72,10 +76,12 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	zk2.follow("recovery.md", "1. Stop")
 	zk3.expectRefusal(add, 3, "found no serving quorum")
 	zk2.follow("recovery.md", "2. Recover")
-	zk2.await("zebu status")
+	zk2.await("zebu status --server zk2")
 	zk2.expectRefusal(add, 2, "server 2 is a serving member")
 	zk3.expectRefusal(add, 2, "the file myid has 3")
+	zk1.prepareLike(zk2, "")
 	zk1.follow("recovery.md", "On a new host")
+	zk1.run("sudo zebu config get maxClientCnxns | grep -x 70")
 	zk2.await("zebu status --server zk1,zk2")
 	zk3.follow("recovery.md", add)
 	zk2.follow("recovery.md", check)
@@ -88,6 +94,18 @@ func TestProductionAndRecoveryPages(t *testing.T) {
 	// The new members have the data, and are a quorum without the survivor.
 	zk2.run("systemctl stop zebu")
 	zk3.await("zebu cli --server zk3 set /kept again")
+}
+
+// prepareLike prepares a new host with the settings of a running member, and with these further
+// flags for its certificate.
+func (m *machine) prepareLike(member *machine, flags string) {
+	m.t.Helper()
+	steps := parseSteps(section(m.t, "operations.md", "Preparing a new host"))
+	own := strings.NewReplacer("zk4", m.name()).Replace
+	member.run(own(steps[0].script) + " " + flags)
+	member.run("cp -r ensemble/" + m.name() + " .")
+	member.run(steps[1].script)
+	m.run(own(steps[2].script))
 }
 
 // awaitAdvice waits until zebu status prints a text.
@@ -113,25 +131,35 @@ func (m *machine) expectRefusal(heading string, id int, reason string) {
 	m.run(`test "$before" = ` + state)
 }
 
-// TestSecurityPage adds the steps of docs/security.md to those of docs/production.md.
+// TestSecurityPage follows docs/production.md with the manual steps of docs/security.md.
 func TestSecurityPage(t *testing.T) {
 	t.Parallel()
 	all := prepareProduction(t, 3)
 	if all == nil {
 		return
 	}
-	all[0].follow("security.md", "1. Get certificates", "2. Enable TLS")
+	m := all[0]
+	m.run("mv ensemble generated; rm -r zk?; mkdir ensemble; cp generated/ca.* ensemble; cd ensemble")
+	m.follow("security.md", "1. Get certificates")
+	m.run("echo '" + firstBlock(t, "security.md", "2. Write") + "' >zoo.cfg")
+	m.follow("security.md", "Add a password", "3. Complete")
+	m.run(`settings() { sed '/^#/d; /^$/d; s/=super:.*//' $1/zk1/zoo.cfg | sort; }
+		diff <(settings generated) <(settings ensemble); cp ensemble/super.auth .`)
+	m.follow("production.md", "2. Copy")
 	for _, m := range all {
-		m.follow("security.md", "3. Install")
 		m.follow("production.md", "3. Start")
 	}
-	all[0].follow("security.md", "4. Connect")
+	m.follow("production.md", "4. Check")
 
 	// This is what docs/reference/cli.md#tls says about commands on a server.
 	all[1].do(step{script: "zebu status", options: []string{"retry"}})
 	all[1].run("zebu backup ./local")
 	all[1].run("zebu backup ./stolen --auth ip 2>&1 | grep 'access denied'")
 	all[1].run("zebu backup ./allowed --auth @super.auth")
+
+	renewal := parseSteps(section(t, "security.md", "Certificates"))
+	m.run(renewal[0].script + "; cp -r ensemble/zk1 .\n" + renewal[1].script)
+	m.await(`openssl s_client -connect zk1:2181 2>&1 | openssl x509 | cmp - ensemble/zk1/tls.crt`)
 
 	checkRotation(all[0])
 }
@@ -158,8 +186,8 @@ func checkRotation(m *machine) {
 	})
 }
 
-// prepareProduction returns n machines with the zoo.cfg and the password of docs/production.md.
-// It returns nil if the test has run in another process.
+// prepareProduction returns n machines with the package's files, after steps 1 and 2 of
+// docs/production.md. It returns nil if the test has run in another process.
 func prepareProduction(t *testing.T, n int) (all []*machine) {
 	t.Helper()
 	peertest.Program(t, "openssl", "openssl")
@@ -168,14 +196,13 @@ func prepareProduction(t *testing.T, n int) (all []*machine) {
 		return nil
 	}
 	home := t.TempDir() // all machines share it, so no file needs copying
-	config := firstBlock(t, "production.md", "1. Write")
-	writeText(t, filepath.Join(home, "zoo.cfg"), config)
 	for id := 1; id <= n; id++ {
 		m := newMachine(t, network, id, home)
-		m.run("mkdir /etc/zebu /var/lib/zebu")
+		m.run(`mkdir /etc/zebu /var/lib/zebu; cp "$PACKAGE/zoo.cfg" /etc/zebu`)
 		all = append(all, m)
 	}
-	all[0].follow("production.md", "2. Add")
+	all[0].follow("production.md", "1. Write", "2. Copy")
+	all[0].run("cp ensemble/super.auth .")
 	return all
 }
 
@@ -184,8 +211,8 @@ func writeText(t *testing.T, path, text string) {
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
-// machineSetup gives a shell its own /etc and /var/lib, and stand-ins for sudo and for the service
-// of the Linux package.
+// machineSetup gives a shell its own /etc and /var/lib, and stand-ins for sudo, scp and systemd.
+// The service runs the command in the unit of the Linux package.
 //
 // The logs preallocate little. Unlike a disk, tmpfs gets each page for fallocate. On a busy machine
 // the default of 64 MiB can take over a second, which 'zebu doctor' reports as a slow disk.
@@ -196,11 +223,17 @@ ln -s "$BINARY" "$OWN/zebu"
 PATH=$OWN:$PATH
 export SERVER_JVMFLAGS=-Dzookeeper.preAllocSize=64
 export ETCDCTL_DIAL_TIMEOUT=30s # it includes bcrypt, which is slow on a busy machine
-sudo() { if [ "$1" = -u ]; then shift 2; fi; SUDO_USER=operator "$@"; }
+sudo() {
+  if [ "$1" = -u ]; then shift 2; fi
+  ZEBU_SERVER= ZEBU_CACERT= ZEBU_CERT= SUDO_USER=operator "$@"
+}
+scp() { cp "$1" "$2" ~; }
+execStart=$(sed -n 's,^ExecStart=/usr/bin/,,p' "$PACKAGE/zebu.service")
+execStart=$(eval "$(sed -n 's/^Environment=//p' "$PACKAGE/zebu.service"); echo $execStart")
 echo zebu:x:0:0::: >/etc/passwd
 systemctl() {
   case "$*" in
-    "start zebu" | "enable --now"*" zebu") zebu server /etc/zebu/zoo.cfg &>>"$OWN/log" & service=$! ;;
+    "start zebu" | "enable --now"*" zebu") $execStart &>>"$OWN/log" & service=$! ;;
     "stop zebu" | "disable --now zebu") kill $service 2>/dev/null; wait ;;
     "restart"*" zebu") systemctl stop zebu; systemctl start zebu ;;
     "enable zebu") ;;
@@ -234,6 +267,7 @@ func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home s
 		"PATH=" + os.Getenv("PATH"),
 		"HOME=" + home,
 		"OWN=" + m.own,
+		"PACKAGE=" + must.Get(filepath.Abs("../../../dist/linux"))(t),
 		"BINARY=" + peertest.Zebu(t).Binary,
 	}
 	peers.KillWithParent(shell)
@@ -257,6 +291,11 @@ func withID(script string, id int) string {
 	return idLine.ReplaceAllString(script, fmt.Sprint("${1}", id))
 }
 
+func (m *machine) name() string { return fmt.Sprint("zk", m.id) }
+
+// ownName is where a page asks the reader to enter the name of the server.
+var ownName = regexp.MustCompile(`( )zk\d(/)|(host=)zk\d`)
+
 // follow takes the steps in the sections of a page whose headings begin with these texts.
 func (m *machine) follow(page string, headings ...string) {
 	m.t.Helper()
@@ -264,7 +303,7 @@ func (m *machine) follow(page string, headings ...string) {
 		steps := parseSteps(section(m.t, page, heading))
 		require.NotEmpty(m.t, steps, "%s has no commands in %q", page, heading)
 		for _, s := range steps {
-			s.script = withID(s.script, m.id)
+			s.script = ownName.ReplaceAllString(withID(s.script, m.id), "${1}${3}"+m.name()+"$2")
 			m.do(s)
 		}
 	}

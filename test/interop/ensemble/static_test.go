@@ -56,13 +56,9 @@ func TestStaticEnsembleGuide(t *testing.T) {
 // startStatic starts the ensemble of docs/production.md with the defaults of a typical ZooKeeper
 // installation: no reconfigEnabled, and no client ports in the server lines. Server 3 leads.
 func startStatic(all []*machine) {
-	all[0].run("sed -i '/^reconfigEnabled=/d; /^4lw/d; s/;2181$//; $a clientPort=2181' zoo.cfg")
+	all[0].run("sed -i '/^reconfigEnabled=/d; s/;;2181$//; $a secureClientPort=2181' zk?/zoo.cfg")
 	startProduction(all)
-	all[0].run("zebu cli create /kept yes; echo db.autocreate=false >>zoo.cfg")
-	for _, m := range all[:3] {
-		m.run("cp zoo.cfg /etc/zebu; systemctl restart zebu")
-		awaitServing(all[:3])
-	}
+	all[0].run("zebu cli create /kept yes")
 	all[0].run("zebu move-leader --to 3")
 	awaitServing(all[:3])
 }
@@ -103,15 +99,12 @@ func inTurn(servers []*machine, script string, await func()) {
 	}
 }
 
-const (
-	copyConfig = "cp zoo.cfg /etc/zebu"
-	restart    = "\nsudo systemctl restart zebu"
-)
+const restart = "\nsudo systemctl restart zebu"
 
 func replaceUnderSameName(all []*machine) []*machine {
 	all[2].die()
 	awaitServing(all[:2])
-	all[2].run(copyConfig)
+	all[2].prepareLike(all[0], "")
 	all[2].run(staticSteps(all[0].t, "Replacing")[2])
 	all[2].await("zebu status --server zk3")
 	return all[:3]
@@ -128,7 +121,7 @@ func replaceByZk4(all []*machine, id int, isDead bool) []*machine {
 		old.run(disable)
 	}
 	awaitServing(others)
-	fresh.run(copyConfig)
+	fresh.prepareLike(others[0], "--alt-name "+old.name())
 	fresh.run(edit)
 	fresh.run(start)
 	awaitAll := func() { fresh.await("zebu status --server zk4") }
@@ -138,7 +131,7 @@ func replaceByZk4(all []*machine, id int, isDead bool) []*machine {
 }
 
 func addZk4(all []*machine) []*machine {
-	all[3].run(copyConfig)
+	all[3].prepareLike(all[0], "")
 	add(all[:3], all[3])
 	all[0].awaitRoles("follower")
 	return all
@@ -150,7 +143,8 @@ func addSecondVoter(all []*machine) []*machine {
 	const keepOne = "sed -i '/^server.[23]=/d' /etc/zebu/zoo.cfg"
 	all[0].run("systemctl stop zebu; " + keepOne + "; " + acceptLoss + "; systemctl start zebu")
 	awaitServing(all[:1])
-	all[3].run(copyConfig + "; " + keepOne + "; sed -i /^db.autocreate/d /etc/zebu/zoo.cfg")
+	all[3].prepareLike(all[0], "")
+	all[3].run("sed -i /^db.autocreate/d /etc/zebu/zoo.cfg")
 	add(all[:1], all[3])
 	return []*machine{all[0], all[3]}
 }

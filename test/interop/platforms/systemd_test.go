@@ -86,7 +86,7 @@ ExecStartPost=/usr/bin/rclone copy ${BACKUP_DIR} store:backups/zebu --include /[
 
 func checkBackupPassword(g *guest) {
 	step(g.t, "a backup needs a password only without the local socket")
-	g.sh(firstScript(g.t, "production.md", "2. Add a password"))
+	g.sh(firstScript(g.t, "security.md", "Add a password"))
 	g.sh(`cat zoo.cfg >>/etc/zebu/zoo.cfg
 		systemctl restart zebu
 		systemctl start zebu-backup

@@ -280,5 +280,5 @@ func toolAdvice(c *conf.Config) string {
 	}
 	return text + lines(
 		"  - a super user. Set DigestAuthenticationProvider.superDigest as",
-		"    docs/production.md shows.")
+		"    docs/security.md shows.")
 }
