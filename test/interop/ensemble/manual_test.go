@@ -249,11 +249,12 @@ type machine struct {
 	input io.Writer
 	codes *bufio.Scanner // the exit code of each command
 	own   string         // a directory for the output of the commands
+	home  string
 }
 
 func newMachine(t *testing.T, network *peertest.NamespaceNetwork, id int, home string) *machine {
 	t.Helper()
-	m := &machine{t: t, id: id, own: t.TempDir()}
+	m := &machine{t: t, id: id, own: t.TempDir(), home: home}
 	hosts := "127.0.0.1 localhost\n"
 	for member := 1; member <= 4; member++ {
 		hosts += fmt.Sprintf("%s zk%d\n", peers.MemberAddr(member), member)

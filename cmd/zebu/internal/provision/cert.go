@@ -64,7 +64,8 @@ func Issue(dir, name string, kind Kind, altNames []string) (*Certificate, error)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if c.Renewed = old != nil; c.Renewed {
+	c.Renewed = old != nil
+	if c.Renewed {
 		wasHost := kind != Administrator && certs.MatchesHost(old, []string{name})
 		switch {
 		case wasHost && kind != Host:
@@ -180,7 +181,8 @@ func loadAuthority(dir string) (*authority, error) {
 
 // issue writes a certificate that is valid for a year, or until the CA expires.
 func (a *authority) issue(r ca.Request) (*ca.Pair, error) {
-	if r.NotAfter = time.Now().AddDate(1, 0, 0); r.NotAfter.After(a.pair.Cert.NotAfter) {
+	r.NotAfter = time.Now().AddDate(1, 0, 0)
+	if r.NotAfter.After(a.pair.Cert.NotAfter) {
 		r.NotAfter = a.pair.Cert.NotAfter
 	}
 	pair, err := a.pair.Issue(r)
@@ -209,7 +211,8 @@ func (a *authority) issueClient(name string) (*x509.Certificate, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if password = bytes.TrimSpace(password); len(password) == 0 {
+	password = bytes.TrimSpace(password)
+	if len(password) == 0 {
 		password = []byte(rand.Text())
 	}
 	pair, err := a.issue(ca.Request{
