@@ -90,10 +90,7 @@ func (b *DoubleBarrier) enter(ctx context.Context) error {
 	if err := b.c.ensure(ctx, b.dir); err != nil {
 		return err
 	}
-	_, err := retry(ctx, b.c, func(conn *zk.Conn) (string, error) {
-		return conn.Create(b.path, nil, zk.FlagEphemeral, b.c.acl)
-	})
-	if err != nil && !errors.Is(err, zk.ErrNodeExists) {
+	if err := b.c.ensureEphemeral(ctx, b.path); err != nil {
 		return err
 	}
 	stat, err := b.c.exists(ctx, b.path)

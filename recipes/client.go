@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,8 +45,9 @@ type Options struct {
 	HostProvider zk.HostProvider
 	// Logger receives the messages of go-zookeeper; nil discards them.
 	Logger zk.Logger
-	// ACL is the ACL of all nodes that the recipes create. If it is nil, every client has all
-	// permissions.
+	// ACL is the ACL of all nodes that the recipes create. If it is nil, they ask for the open ACL,
+	// which gives every client all permissions unless the parent's ACL has "inherit". Below a
+	// protected parent without it, other than "/", they return [ErrProtectedParent] instead.
 	ACL []zk.ACL
 	// Scheme and Auth are the client's credentials, such as "digest" and "user:password". They are
 	// used if Scheme is not empty. If a server rejects them, the client closes, and calls return an
@@ -65,8 +67,12 @@ type Options struct {
 // Client is a ZooKeeper session for the recipes. When the session expires, the client opens
 // another. All recipes are safe for concurrent use.
 type Client struct {
+	acl           []zk.ACL
+	hasDefaultACL bool // Options.ACL is nil
+	asksForOpen   bool // acl is the open ACL
+	parents       parentCache
+
 	conn       *zk.Conn
-	acl        []zk.ACL
 	logger     zk.Logger
 	sizes      requestSizes
 	done       chan struct{} // closed when the client is closed: no new requests
@@ -147,6 +153,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 	}
 	c := &Client{
 		acl:           o.ACL,
+		hasDefaultACL: o.ACL == nil,
 		logger:        o.Logger,
 		granted:       grant{timeout: o.SessionTimeout},
 		done:          make(chan struct{}),
@@ -160,6 +167,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 	if c.acl == nil {
 		c.acl = zk.WorldACL(zk.PermAll)
 	}
+	c.asksForOpen = slices.Equal(c.acl, zk.WorldACL(zk.PermAll))
 	conn, events, err := zk.Connect(servers, o.SessionTimeout,
 		zk.WithDialer((&dialer{client: c, o: o}).dial),
 		zk.WithEventCallback(c.handleEvent),

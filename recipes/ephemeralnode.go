@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"path"
-	"slices"
 	"sync"
 
 	"github.com/go-zookeeper/zk"
@@ -159,7 +158,7 @@ func (e *ephemeralNode) createOrUpdate(ctx context.Context) error {
 		switch {
 		case err == nil:
 			e.setOwner(s)
-			if slices.Equal(e.c.acl, zk.WorldACL(zk.PermAll)) { // otherwise the watch may be refused
+			if e.c.staysOpen(e.path) { // otherwise the watch may be refused
 				e.setStored(data)
 			}
 			return nil

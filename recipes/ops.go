@@ -183,7 +183,31 @@ func (c *Client) sync(ctx context.Context, p string) error {
 
 // create sends one request to create a node. After a transient error, the node may exist.
 func (c *Client) create(ctx context.Context, p string, data []byte, flags int32) (string, error) {
-	return call(ctx, c, func(*zk.Conn) (string, error) { return c.sendCreate(p, data, flags) })
+	return c.createWithCleanup(ctx, p, data, flags, nil)
+}
+
+// createWithCleanup is create with the cleanup of [callWithCleanup].
+func (c *Client) createWithCleanup(
+	ctx context.Context, p string, data []byte, flags int32, cleanup func(string, error),
+) (string, error) {
+	if err := c.checkParent(ctx, p); err != nil {
+		return "", err
+	}
+	send := func(*zk.Conn) (string, error) { return c.sendCreate(p, data, flags) }
+	return callWithCleanup(ctx, c, send, cleanup)
+}
+
+// ensureEphemeral creates an ephemeral node without data, whose name only the caller uses.
+func (c *Client) ensureEphemeral(ctx context.Context, p string) error {
+	for {
+		_, err := c.create(ctx, p, nil, zk.FlagEphemeral)
+		if errors.Is(err, zk.ErrNodeExists) {
+			return nil
+		}
+		if !transient(err) {
+			return err
+		}
+	}
 }
 
 // multi sends one transaction. After a transient error, it may have been executed.
@@ -272,9 +296,15 @@ func (c *Client) ensureWith(
 	ctx context.Context, p string, create func(*zk.Conn, string) (string, error),
 ) error {
 	for {
-		_, err := retry(ctx, c, func(conn *zk.Conn) (string, error) { return create(conn, p) })
+		err := c.checkParent(ctx, p)
+		if err == nil {
+			_, err = retry(ctx, c, func(conn *zk.Conn) (string, error) { return create(conn, p) })
+		}
 		switch {
-		case err == nil || errors.Is(err, zk.ErrNodeExists):
+		case err == nil:
+			c.noteCreated(p)
+			return nil
+		case errors.Is(err, zk.ErrNodeExists):
 			return nil
 		case !errors.Is(err, zk.ErrNoNode):
 			return fmt.Errorf("create %s: %w", p, err)

@@ -120,9 +120,10 @@ func (q *queue) put(ctx context.Context, prefix string, data []byte) error {
 	}
 	prefix = path.Join(q.entries, prefix)
 	for {
-		created, err := retry(ctx, q.c, func(*zk.Conn) (string, error) {
-			return q.c.sendCreate(prefix, data, zk.FlagSequence)
-		})
+		created, err := q.c.create(ctx, prefix, data, zk.FlagSequence)
+		if transient(err) {
+			continue
+		}
 		// An item past the end stays, because a consumer may already have it.
 		seq, err := parseCreated(prefix, created, q.c.explainRefusal(ctx, q.entries, err))
 		q.isFarFromEnd.Store(err == nil && seq < lastSequence/2)
@@ -498,16 +499,14 @@ func (q *queue) currentSessionNode(ctx context.Context) (sessionNode, error) {
 	}
 	for {
 		t.path = path.Join(q.locks, "ticket-"+uuid())
-		_, err := retry(ctx, q.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(t.path, nil, zk.FlagEphemeral, q.c.acl)
-		})
+		err := q.c.ensureEphemeral(ctx, t.path)
 		if errors.Is(err, zk.ErrNoNode) {
 			if err := q.c.ensure(ctx, q.locks); err != nil {
 				return t, err
 			}
 			continue
 		}
-		if err != nil && !errors.Is(err, zk.ErrNodeExists) {
+		if err != nil {
 			return t, err
 		}
 		stat, err := q.c.exists(ctx, t.path)

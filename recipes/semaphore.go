@@ -177,7 +177,10 @@ func (s *Semaphore) createKazooLease(ctx context.Context, mutexLease *Lease) (co
 	}
 	discard := func([]zk.MultiResponse, error) { s.c.removeAsync(c.path()) }
 	for {
-		_, err := callWithCleanup(ctx, s.c, create, discard)
+		err := s.c.checkParent(ctx, c.path())
+		if err == nil {
+			_, err = callWithCleanup(ctx, s.c, create, discard)
+		}
 		switch {
 		case errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrSessionExpired):
 			return contender{}, ErrLost

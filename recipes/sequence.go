@@ -28,17 +28,14 @@ func NewSequence(c *Client, dir string) *Sequence { return &Sequence{c, path.Cle
 // Next returns the next number. The first is 0.
 func (s *Sequence) Next(ctx context.Context) (int64, error) {
 	prefix := path.Join(s.dir, "id-")
-	for {
-		created, err := callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
-			return conn.Create(prefix, nil, zk.FlagEphemeralSequential, s.c.acl)
-		}, func(created string, err error) {
-			if err == nil {
-				s.c.removeAsync(created)
-			}
-		})
+	discard := func(created string, err error) {
 		if err == nil {
 			s.c.removeAsync(created)
 		}
+	}
+	for {
+		created, err := s.c.createWithCleanup(ctx, prefix, nil, zk.FlagEphemeralSequential, discard)
+		discard(created, err)
 		n, err := parseCreated(prefix, created, s.c.explainRefusal(ctx, s.dir, err))
 		switch {
 		case err == nil:

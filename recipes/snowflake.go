@@ -197,9 +197,7 @@ func (s *Snowflake) tryLease(ctx context.Context, name string) (ok, late bool, e
 		return false, true, nil
 	}
 	mine := []byte(uuid())
-	_, err = callWithCleanup(ctx, s.c, func(conn *zk.Conn) (string, error) {
-		return conn.Create(c.path(), mine, zk.FlagEphemeral, s.c.acl)
-	}, func(_ string, err error) {
+	_, err = s.c.createWithCleanup(ctx, c.path(), mine, zk.FlagEphemeral, func(_ string, err error) {
 		if err == nil {
 			s.c.removeAsync(c.path())
 		}

@@ -189,10 +189,8 @@ func (q *waitQueue) createOnce(ctx context.Context, s *session, prefix string) (
 		}
 	}
 	for {
-		created, err := callWithCleanup(ctx, q.c, func(*zk.Conn) (string, error) {
-			name := path.Join(q.dir, prefix+q.marker)
-			return q.c.sendCreate(name, q.data, zk.FlagEphemeralSequential)
-		}, discard)
+		created, err := q.c.createWithCleanup(ctx, path.Join(q.dir, prefix+q.marker), q.data,
+			zk.FlagEphemeralSequential, discard)
 		switch {
 		case err == nil:
 			return path.Base(created), nil
