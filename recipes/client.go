@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"slices"
 	"sync"
@@ -43,7 +44,8 @@ type Options struct {
 	// HostProvider selects a server. If it is nil, the client tries the servers in random order,
 	// and resolves their names again after all have failed.
 	HostProvider zk.HostProvider
-	// Logger receives the messages of go-zookeeper; nil discards them.
+	// Logger receives the messages of this package, such as why it cannot connect, and those of
+	// go-zookeeper. If it is nil, the former go to package log, and the latter are discarded.
 	Logger zk.Logger
 	// ACL is the ACL of all nodes that the recipes create. If it is nil, they ask for the open ACL,
 	// which gives every client all permissions unless the parent's ACL has "inherit". Below a
@@ -136,8 +138,9 @@ func Connect(servers []string, o Options) (*Client, error) {
 	if o.Dial == nil {
 		o.Dial = dialTimeout
 	}
-	if o.Logger == nil {
-		o.Logger = noLogger{}
+	logger := o.Logger
+	if logger == nil {
+		logger, o.Logger = log.Default(), noLogger{}
 	}
 	if o.HostProvider == nil {
 		o.HostProvider = &hosts{lookup: net.DefaultResolver.LookupHost}
@@ -154,7 +157,7 @@ func Connect(servers []string, o Options) (*Client, error) {
 	c := &Client{
 		acl:           o.ACL,
 		hasDefaultACL: o.ACL == nil,
-		logger:        o.Logger,
+		logger:        logger,
 		granted:       grant{timeout: o.SessionTimeout},
 		done:          make(chan struct{}),
 		connClosed:    make(chan struct{}),

@@ -37,6 +37,7 @@ type dialer struct {
 	timeouts     int       // connect requests that have timed out since the last connect response
 	refusedSince time.Time // since when servers close connections without a connect response
 	unused       int       // connections in a row that have got only the connect response
+	outage       outage
 }
 
 // dial is a [zk.Dialer].
@@ -45,6 +46,12 @@ func (d *dialer) dial(network, address string, timeout time.Duration) (net.Conn,
 	select { // go-zookeeper does not pause after a server has accepted the session
 	case <-time.After(min(time.Duration(d.unused)*10*time.Millisecond, time.Second)):
 	case <-c.done:
+	}
+	c.mu.Lock()
+	reason, closed := c.connErr, c.closed
+	c.mu.Unlock()
+	if !closed {
+		d.outage.onAttempt(c.logger, address, reason)
 	}
 	conn, err := d.o.Dial(network, address, timeout)
 	servers := max(d.o.HostProvider.Len(), 3) // one address may lead to a whole ensemble
@@ -244,6 +251,7 @@ var errProbed = errors.New("the session still exists: reconnecting with the last
 // handleConnectResponse processes the first frame: protocol version, timeout, session id, password.
 func (c *trackedConn) handleConnectResponse() error {
 	c.timeouts, c.refusedSince = 0, time.Time{}
+	c.outage.onResponse(c.client.logger)
 	id := int64(binary.BigEndian.Uint64(c.head[12:]))
 	switch {
 	case id == 0: // expired
