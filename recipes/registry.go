@@ -32,13 +32,13 @@ type Instance struct {
 	// Standby instances are picked only if there are no others. Dubbo says that with the weight 0,
 	// and nerve with HAProxy's option "backup". Register writes it only in these two layouts.
 	Standby bool
-	// Weight is for balancers. 0 means 100, Dubbo's default. Register writes it only in the layouts
-	// of Dubbo and nerve; in Curator's it is "weight" in the payload or in its metadata.
+	// Weight is for balancers. 0 means 100, Dubbo's default. In Curator's layout it is "weight" in
+	// the payload or in its metadata. A serverset's member has none.
 	Weight int
 	// Protocol is that of a Dubbo provider: "dubbo", "tri" and so on. For Register, "" means dubbo.
 	Protocol string
 	// Params are the parameters of Dubbo's URL, nerve's labels, the "shard" of a serverset, or the
-	// "metadata" in Payload. Register does not add them to a payload.
+	// "metadata" in Payload.
 	Params map[string]string
 	// Name is the name that nerve gives to the instance. Register writes the ID in its place.
 	Name string
@@ -112,7 +112,7 @@ type Registration struct {
 }
 
 // Register lists an instance until it is unregistered or the client is closed. It returns when the
-// instance is listed.
+// instance is listed. It fails if the layout cannot store the instance's Weight or Params.
 //
 // If h has a Check, an instance whose check fails is removed from the list until a check succeeds.
 // The first check runs before the instance is listed. If it fails, Register still returns nil.
@@ -126,6 +126,9 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	name, data, err := r.layout.encode(i)
 	if err == nil && (i.Service == "" || strings.Contains(name, "/")) {
 		err = errors.New("expected a service name, and an id without a slash")
+	}
+	if err == nil {
+		err = checkStored(r.layout, i, name, data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("register %q: %w", i.Service, err)

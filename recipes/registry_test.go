@@ -31,7 +31,7 @@ func TestRegistry(t *testing.T) {
 			_, _, err := s.Pick(&RoundRobin{}, "")
 			assert.ErrorIs(t, err, ErrNoInstance)
 			provider := NewRegistry(faultyClient(t, f), base, layout)
-			i := Instance{Service: "org.example.Greeter", Address: "10.1.2.3", Port: 8080, Weight: 50}
+			i := Instance{Service: "org.example.Greeter", Address: "10.1.2.3", Port: 8080, Weight: 100}
 			r := must.Get(provider.Register(ctx, i, Health{}))(t)
 			l := receive(t, lists, "the instance")
 			require.Len(t, l, 1)

@@ -42,11 +42,15 @@ type curatorInstance struct {
 func (curatorServices) dir(base, service string) string { return path.Join(base, service) }
 
 func (curatorServices) encode(i Instance) (string, []byte, error) {
+	payload, err := curatorPayload(i)
+	if err != nil {
+		return "", nil, err
+	}
 	c := curatorInstance{
 		Name:         i.Service,
 		ID:           i.ID,
 		Address:      &i.Address,
-		Payload:      i.Payload,
+		Payload:      payload,
 		Registration: i.Registered.UnixMilli(),
 		ServiceType:  "DYNAMIC",
 	}
