@@ -215,6 +215,14 @@ func (c *Client) authenticate(scheme string, auth []byte) {
 // the client instead.
 func (c *Client) Conn() *zk.Conn { return c.conn }
 
+// SafetyMargin returns the time between the loss of a lease for lack of responses and the earliest
+// expiry of its session: a sixth of the session timeout that the server has granted.
+func (c *Client) SafetyMargin() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.granted.timeout / 6
+}
+
 // Close ends the session and everything that it holds. It waits for the client's goroutines, except
 // for those whose requests go-zookeeper leaves unanswered.
 func (c *Client) Close() {

@@ -26,6 +26,7 @@ type leaseNode struct {
 	key    *leaseKey       // finds a lease in a context; nil if that is not possible
 	ctx    context.Context // ends when the node or its session does
 	cancel context.CancelCauseFunc
+	isKept atomic.Bool // only Release deletes the node
 
 	mu    sync.Mutex
 	count int // number of leases
@@ -95,9 +96,16 @@ func (n *leaseNode) monitor(s *session) {
 	if n.ctx.Err() == nil {
 		n.cancel(ErrLost)
 		// If the session continues after all, other clients must not wait for this node.
-		n.c.removeAsync(n.path)
+		if !n.isKept.Load() {
+			n.c.removeAsync(n.path)
+		}
 	}
 }
+
+// KeepUntilRelease is for work that takes time to stop. A session may continue after its leases
+// were lost, and the client then deletes their nodes immediately. After this call, the node stays
+// until [Lease.Release] or the end of the session. Call it before the work begins.
+func (l *Lease) KeepUntilRelease() { l.node.isKept.Store(true) }
 
 // Token returns the fencing token: the zxid at which the holder's node was created. Later holders
 // have greater tokens. All leases of a reentrant lock that are held together have the same token.
@@ -137,6 +145,9 @@ func (l *Lease) Release(ctx context.Context) error {
 	}
 	switch {
 	case lost:
+		if last && l.node.isKept.Load() {
+			l.node.c.removeAsync(l.node.path)
+		}
 		return ErrLost
 	case !last:
 		return nil
