@@ -92,6 +92,7 @@ func TestLargeRequestAndClosedConnections(t *testing.T) {
 			for s.respond(0) {
 			}
 		})
+		c.parents.set("/", parentOpen)
 		_, err := c.create(withinMinutes(t), "/a", large, 0)
 		assert.ErrorIs(t, err, zk.ErrConnectionClosed)
 	})
@@ -102,6 +103,7 @@ func TestLargeRequestAndClosedConnections(t *testing.T) {
 				s.write(r[:4], int64(7), int32(0), [68]byte{})
 			}
 		})
+		c.parents.set("/s", parentOpen)
 		s := NewSemaphore(c, "/s", 1, LockOptions{Layout: Kazoo, ID: string(large)})
 		_, err := s.createKazooLease(withinMinutes(t), &Lease{node: &leaseNode{path: "/m"}})
 		assert.ErrorIs(t, err, errTooLarge)
