@@ -32,6 +32,7 @@ var chrootCases = map[string]map[string]string{
 	"limit lift":  {"--identity a": ignoresChroot},
 	"limit list":  {"": ignoresChroot},
 	"limit set":   {"--identity a --requests 1 --for 1s": ignoresChroot},
+	"lock":        {"/app/a -- true": appliesChroot},
 	"migrate":     {"--dry-run --config DIR/none.cfg": ignoresChroot},
 	"move-leader": {"": ignoresChroot},
 	"rejoin":      {"--dry-run --data-dir DIR --server SERVER": ignoresChroot},

@@ -34,7 +34,7 @@ API.`,
 		newMigrateCommand(), newFenceEtcdCommand())
 	addGroup(root, "Work with a running ensemble", newCLICommand(), newStatusCommand(),
 		newTopCommand(), newEventsCommand(), newDoctorCommand(), newLimitCommand(),
-		newEndSessionCommand(), newMoveLeaderCommand())
+		newEndSessionCommand(), newMoveLeaderCommand(), newLockCommand())
 	addGroup(root, "Back up, restore and migrate data", newBackupCommand(), newRestoreCommand(),
 		newRecoverCommand(), newRejoinCommand(), newCopyCommand())
 	addGroup(root, "Work with a server's files", newHistoryCommand(), newTxnlogCommand(),

@@ -36,6 +36,7 @@ var (
 		"datadir check-stopped": "has only an exit code, for a script",
 		"datadir initialize":    "has only an exit code, for a script",
 		"launch":                "runs another command",
+		"lock":                  "runs another command",
 	}
 	ownServerFlags = map[string]string{"fence-etcd": "talks to etcd, with the flags of etcdctl"}
 	deletesNothing = map[string]string{
