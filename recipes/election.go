@@ -21,9 +21,9 @@ type ElectionOptions struct {
 }
 
 // Election chooses one leader at a time among its candidates, in the order in which they joined. It
-// is compatible with Curator's LeaderLatch and kazoo's Election. It also counts the candidates of a
-// Curator LeaderSelector in the same directory, but a LeaderSelector does not count those of this
-// type.
+// is compatible with Curator's LeaderLatch, or in the layout [Kazoo] with kazoo's Election. It also
+// counts the candidates of a Curator LeaderSelector in the same directory, but a LeaderSelector
+// does not count those of this type.
 //
 // The guarantees are those of [Mutex]. At most one candidate's node is the first on the server. A
 // leader without a connection learns within the session timeout that its term is over. Unless its

@@ -23,7 +23,8 @@ type LockOptions struct {
 }
 
 // Mutex is a lock with one holder at a time. Clients get it in the order in which they requested
-// it. It is compatible with Curator's InterProcessMutex, go-zookeeper's Lock and kazoo's Lock.
+// it. It is compatible with Curator's InterProcessMutex and go-zookeeper's Lock, or in the layout
+// [Kazoo] with kazoo's Lock.
 //
 // No two leases are valid at the same time from the server's point of view, and each holder has a
 // greater token than the one before. A holder may notice late that it has lost the lock, as with

@@ -13,7 +13,7 @@ func readManual(source string) ([]file, error) {
 	files, err := readFiles(source, "README.md", "CHANGELOG.md", "SECURITY.md", "docs",
 		"ARCHITECTURE.md", "CONTRIBUTING.md", "bench/README.md", "bench/details.md",
 		"test/interop/README.md", "test/interop/platforms/README.md", "lab/scenarios/README.md",
-		"lab/sim/README.md", "examples/go/*.go", "examples/python/*.py",
+		"lab/sim/README.md", "examples/go", "examples/python/*.py",
 		"examples/java/pom.xml", "examples/java/src")
 	if err != nil {
 		return nil, err

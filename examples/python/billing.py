@@ -11,6 +11,8 @@ import uuid
 
 from kazoo.client import KazooClient, KazooState
 
+from curator import CuratorLock
+
 
 def exit_if_disconnected(state: str) -> None:
     """Without a connection the session can expire, and another process gets the lock."""
@@ -39,7 +41,7 @@ def main(servers: str) -> None:
     client.start()
     try:
         print("Waiting for the lock.", flush=True)
-        client.Lock("/locks/billing-python").acquire()
+        CuratorLock(client, "/locks/billing").acquire()
         register(client, "billing", "127.0.0.1", 9000)
 
         print("Holding the lock, and registered as billing. Press Enter to stop.", flush=True)

@@ -21,33 +21,47 @@ import (
 
 // The tests in this file run the programs of docs/programming.md and README.md.
 
-func TestGoExample(t *testing.T) {
-	t.Parallel()
-	const source = "../../../examples/go/main.go"
-	checkExcerpt(t, "go", source)
-	program := filepath.Join(t.TempDir(), "billing.exe")
-	out, err := exec.Command("go", "build", "-o", program, source).CombinedOutput()
-	require.NoError(t, err, "out: %s", out)
-	runExample(t, exec.Command(program), "/locks/billing", recipes.Curator)
+// examples has the sources of the programs with the lock and of those with the election. The page
+// shows them in this order.
+var examples = map[string][2]string{
+	"go":     {"go/main.go", "go/leader/main.go"},
+	"java":   {"java/src/main/java/Billing.java", "java/src/main/java/Leader.java"},
+	"python": {"python/billing.py", "python/leader.py"},
 }
 
-func TestJavaExample(t *testing.T) {
-	t.Parallel()
-	const source = "../../../examples/java/src/main/java/Billing.java"
-	checkExcerpt(t, "java", source)
-	jars, err := peers.CuratorJars(t.Context())
-	peertest.RequirePeer(t, err)
-	classPath := peertest.CompileJava(t, source, peers.ClassPath(jars))
-	cmd := exec.Command("java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dzebu.peers.level=OFF", "-cp", classPath, "Billing")
-	runExample(t, cmd, "/locks/billing", recipes.Curator)
+const examplesDir = "../../../examples/"
+
+// buildExample returns the command line of an example, without the servers.
+func buildExample(t *testing.T, language string, n int) []string {
+	source := examplesDir + examples[language][n]
+	checkExcerpt(t, pageBlock(t, language, n), source)
+	switch language {
+	case "go":
+		program := filepath.Join(t.TempDir(), "example.exe")
+		out, err := exec.Command("go", "build", "-o", program, source).CombinedOutput()
+		require.NoError(t, err, "out: %s", out)
+		return []string{program}
+	case "java":
+		jars, err := peers.CuratorJars(t.Context())
+		peertest.RequirePeer(t, err)
+		return []string{
+			"java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzebu.peers.level=OFF",
+			"-cp", peertest.CompileJava(t, source, peers.ClassPath(jars)),
+			strings.TrimSuffix(filepath.Base(source), ".java"),
+		}
+	}
+	return peertest.Kazoo(t, "-B", source).Args
 }
 
-func TestPythonExample(t *testing.T) {
+func TestExamples(t *testing.T) {
 	t.Parallel()
-	const source = "../../../examples/python/billing.py"
-	checkExcerpt(t, "python", source)
-	runExample(t, peertest.Kazoo(t, source), "/locks/billing-python", recipes.Kazoo)
+	for language := range examples {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			args := buildExample(t, language, 0)
+			runExample(t, exec.Command(args[0], args[1:]...), language != "python")
+		})
+	}
 }
 
 func TestReadmeExample(t *testing.T) {
@@ -68,7 +82,8 @@ func TestReadmeExample(t *testing.T) {
 }
 
 // runExample checks that a program waits for the lock, registers, and gives up both at its end.
-func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout) {
+func runExample(t *testing.T, cmd *exec.Cmd, hasCuratorsNames bool) {
+	const lock = "/locks/billing"
 	server := peertest.StartServer(t, peertest.Zebu(t), peers.Config{Dir: t.TempDir()})
 	pt := &peerTest{T: t, ctx: t.Context(), c: recipesClient(t, server.Addr)}
 	observer := peertest.Connect(t, 30*time.Second, server.Addr)
@@ -79,7 +94,7 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 			return len(children) == n
 		})
 	}
-	lease, err := recipes.NewMutex(pt.c, lock, recipes.LockOptions{Layout: layout}).Lock(pt.ctx)
+	lease, err := recipes.NewMutex(pt.c, lock, recipes.LockOptions{}).Lock(pt.ctx)
 	require.NoError(pt, err)
 
 	var output bytes.Buffer
@@ -94,7 +109,7 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	})
 	awaitChildren(lock, 2)
 	awaitChildren("/services/billing", 0)
-	if layout == recipes.Curator {
+	if hasCuratorsNames {
 		checkTreeOnPage(t, server.Addr, "/locks")
 	}
 
@@ -114,7 +129,7 @@ func runExample(t *testing.T, cmd *exec.Cmd, lock string, layout recipes.Layout)
 	require.NoError(pt, cmd.Wait())
 	awaitChildren(lock, 0)
 	awaitChildren("/services/billing", 0)
-	assert.Contains(t, output.String(), pageBlock(t, "text"),
+	assert.Contains(t, output.String(), pageBlock(t, "text", 0),
 		"the page shows other output than this")
 }
 
@@ -134,22 +149,22 @@ func checkTreeOnPage(t *testing.T, server, path string) {
 }
 
 // checkExcerpt checks that each line that the page shows of a program is in its source.
-func checkExcerpt(t *testing.T, language, source string) {
+func checkExcerpt(t *testing.T, excerpt, source string) {
 	text, err := os.ReadFile(source)
 	require.NoError(t, err)
-	for line := range strings.Lines(pageBlock(t, language)) {
+	for line := range strings.Lines(excerpt) {
 		if !strings.Contains(string(text), line) {
 			t.Errorf("%s lacks the page's line %q", source, line)
 		}
 	}
 }
 
-// pageBlock returns the page's first code block in a language.
-func pageBlock(t *testing.T, language string) string {
+// pageBlock returns the page's code block number n in a language, from 0.
+func pageBlock(t *testing.T, language string, n int) string {
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	match := block.FindStringSubmatch(readPage(t))
-	require.NotNil(t, match, "found no %s block", language)
-	return match[1]
+	matches := block.FindAllStringSubmatch(readPage(t), -1)
+	require.Greater(t, len(matches), n, "%s blocks", language)
+	return matches[n][1]
 }
 
 func readPage(t *testing.T) string {

@@ -27,7 +27,6 @@ def output(*words):
 def make(kind, path):
     return {
         "lock": lambda: zk.Lock(path, "kazoo"),
-        "curator-lock": lambda: zk.Lock(path, "kazoo", extra_lock_patterns=["lock-"]),
         "read": lambda: zk.ReadLock(path, "kazoo"),
         "write": lambda: zk.WriteLock(path, "kazoo"),
         "semaphore": lambda: zk.Semaphore(path, "kazoo", max_leases=2),

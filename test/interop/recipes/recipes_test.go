@@ -278,11 +278,6 @@ func TestRecipesWithKazoo(t *testing.T) {
 			require.NoError(m, err)
 			m.peer.ask("go", "contenders /m/lock2")
 			require.NoError(m, l.Release(ctx))
-			// kazoo can use Curator's layout, but not in a container.
-			_, err = m.c.Conn().Create("/m/lock3", nil, zk.FlagPersistent, zk.WorldACL(zk.PermAll))
-			require.NoError(m, err)
-			mutex = recipes.NewMutex(m.c, "/m/lock3", recipes.LockOptions{})
-			m.sharesLock("curator-lock", "/m/lock3", "/m/lock3", mutex.Lock, mutex.TryLock)
 			counter := recipes.NewCounter(m.c, "/m/counter", recipes.Kazoo)
 			m.peer.ask("5", "count /m/counter 5")
 			v, err := counter.Add(ctx, 2)
