@@ -107,7 +107,9 @@ func TestLockRefusesBadArguments(t *testing.T) {
 	}
 	nowhere := tooltest.UnusedAddr(t)
 	for program, want := range map[string]int{
-		"no-such-program": lockrun.ExitNotFound, os.DevNull: lockrun.ExitNotExecutable, "true": lockrun.ExitFailed,
+		"no-such-program": lockrun.ExitNotFound,
+		os.DevNull:        lockrun.ExitNotExecutable,
+		"true":            lockrun.ExitFailed,
 	} {
 		out, code := run(t, "lock", "--server", nowhere, "--timeout", "50ms", "/a", "--", program)
 		assert.Equal(t, want, code, out)
@@ -218,19 +220,33 @@ func TestLockAtATerminal(t *testing.T) {
 		p.input = keyboard
 		return p
 	}
-	const reader = `"$0" lock /a -- sh -c 'while read line; do echo "got $line"; done'; read line; echo "then $line"`
-	p := start(reader)
-	fmt.Fprint(p.input, "one\n")
-	p.Await(t, "got one")
-	fmt.Fprint(p.input, "\x1a") // Ctrl-Z
-	p.Await(t, `\^Z`)
-	fmt.Fprint(p.input, "two\n\x04three\n") // with Ctrl-D
-	p.Await(t, "(?s)got two.*then three")
+	const (
+		lock   = `"$0" lock /a -- sh -c 'while read line; do echo "got $line"; done'`
+		then   = `; read line; echo "then $line"`
+		reader = lock + then
+	)
+	for _, script := range []string{reader, lock + " > >(cat)" + then} {
+		p := start(script)
+		fmt.Fprint(p.input, "one\n")
+		p.Await(t, "got one")
+		fmt.Fprint(p.input, "\x1a") // Ctrl-Z
+		p.Await(t, `\^Z`)
+		fmt.Fprint(p.input, "two\n")
+		p.Await(t, "got two")
+		fmt.Fprint(p.input, "\x04three\n") // after Ctrl-D
+		p.Await(t, "then three")
+		lt.expectExit(p, 0, "")
+	}
+
+	// Programs like top need the terminal from the start. The fields are the group and the foreground.
+	p := start(`"$0" lock /a -- cut -d ' ' -f 5,8 /proc/self/stat; true`)
+	groups := p.Await(t, `(\d+) (\d+)\s`)
 	lt.expectExit(p, 0, "")
+	assert.Equal(t, groups[1], groups[2])
 
 	// Ctrl-C also ends the script, whether or not the command has the terminal.
-	for _, script := range []string{reader, `"$0" lock /a -- sh -c 'echo got one; exec tail -f /dev/null'; echo then`} {
-		p = start(script)
+	for _, script := range []string{reader, `"$0" lock /a -- sh -c 'echo got one; exec tail -f /dev/null' </dev/null; echo then`} {
+		p := start(script)
 		fmt.Fprint(p.input, "one\n")
 		p.Await(t, "got one")
 		fmt.Fprint(p.input, "\x03")
@@ -242,9 +258,8 @@ func TestLockAtATerminal(t *testing.T) {
 func TestLockWithTLS(t *testing.T) {
 	t.Parallel()
 	addr, files := startTLSServer(t)
-	lt := &lockTest{T: t, env: []string{
-		programVariable + "=1", "ZEBU_SERVER=" + addr, "ZEBU_CACERT=" + filepath.Join(files, ca.TrustFile),
-	}}
+	lt := &lockTest{T: t, env: []string{programVariable + "=1", "ZEBU_SERVER=" + addr}}
+	lt.env = append(lt.env, "ZEBU_CACERT="+filepath.Join(files, ca.TrustFile))
 	lt.expectExit(lt.start("--cert "+files+" /a", "echo ran"), 0, "ran")
 }
 

@@ -27,6 +27,8 @@ type group struct {
 	status    syscall.WaitStatus
 	hasExited bool // the command itself has; status is set
 	isStopped bool
+	// gotInterrupt says that this process has forwarded SIGINT, so it was not typed for the group.
+	gotInterrupt bool
 }
 
 // supervise runs a command in a new process group, and returns its status when the group is gone.
@@ -41,22 +43,23 @@ func supervise(
 	// A suspended or dead supervisor would lose the lock while the command runs. These signals are
 	// caught, because the command would inherit ignored ones.
 	notify(make(chan os.Signal, 1), syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, syscall.SIGPIPE)
-	guard := startGuard()
-	defer guard.Close()
+	guard, stopGuard := startGuard()
+	defer stopGuard()
 	runtime.LockOSThread() // Pdeathsig is sent when the thread exits
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = groupAttributes()
 	if err := lease.Err(); err != nil {
 		return 0, err
 	}
-	if err := cmd.Start(); err != nil {
+	tty := openTerminal()
+	defer tty.file.Close()
+	if err := tty.start(cmd); err != nil {
 		return 0, err
 	}
 	g := &group{id: cmd.Process.Pid}
 	fmt.Fprintln(guard, g.id)
 	defer fmt.Fprintln(guard, "gone")
-	tty := openTerminal()
-	defer tty.close(g)
+	defer tty.takeBack(g)
 
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
@@ -72,6 +75,7 @@ func supervise(
 		select {
 		case s := <-signals:
 			number, _ := s.(syscall.Signal)
+			g.gotInterrupt = g.gotInterrupt || number == syscall.SIGINT
 			g.signal(number)
 		case <-lost:
 			lost, kill = nil, time.After(margin()/2)
@@ -131,7 +135,7 @@ read -r group && ! read -r gone && kill -s KILL -- "-$group"`
 
 // startGuard starts a process that kills the group if this process dies, and returns its input.
 // Pdeathsig reaches only the command itself, not its children.
-func startGuard() io.WriteCloser {
+func startGuard() (_ io.Writer, stop func()) {
 	guard := exec.Command("/bin/sh", "-c", guardScript)
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	input, err := guard.StdinPipe()
@@ -140,9 +144,12 @@ func startGuard() io.WriteCloser {
 	}
 	if err != nil {
 		messages.Printf("warning: the command's children would outlive a killed 'zebu lock': %v", err)
-		return (*os.File)(nil) // its methods only fail
+		return io.Discard, func() {}
 	}
-	return input
+	return input, func() {
+		input.Close()
+		_ = guard.Wait() // its exit code means nothing
+	}
 }
 
 // dieOfInterrupt ends this process with SIGINT. A shell stops its script after Ctrl-C only then.

@@ -135,17 +135,18 @@ func holdAndRun(ctx context.Context, o Options, signals chan os.Signal) (syscall
 // acquire returns recipes.ErrNotAcquired if it has waited in vain for another holder.
 func acquire(ctx context.Context, c *recipes.Client, o Options) (*recipes.Lease, error) {
 	mutex := recipes.NewMutex(c, o.Path, o.Lock)
-	// However short the wait is, there is time to get a free lock.
-	trying, stopTrying := context.WithTimeout(ctx, max(o.Wait, o.SessionTimeout))
-	defer stopTrying()
 	waiting, stopWaiting := context.WithTimeoutCause(ctx, o.Wait, recipes.ErrNotAcquired)
 	defer stopWaiting()
-	lease, err := mutex.TryLock(trying)
-	if !errors.Is(err, recipes.ErrNotAcquired) || waiting.Err() != nil {
-		return lease, err
+	if o.Wait < o.SessionTimeout { // however short the wait is, there is time to get a free lock
+		trying, stopTrying := context.WithTimeout(ctx, o.SessionTimeout)
+		defer stopTrying()
+		if lease, err := mutex.TryLock(trying); !errors.Is(err, recipes.ErrNotAcquired) {
+			return lease, err
+		}
 	}
 	if terminal.Is(os.Stderr) { // cron would mail it
-		messages.Printf("waiting for the lock %s", o.Path)
+		note := time.AfterFunc(time.Second, func() { messages.Print("waiting for the lock ", o.Path) })
+		defer note.Stop()
 	}
 	return mutex.Lock(waiting)
 }

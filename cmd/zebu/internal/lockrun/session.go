@@ -34,7 +34,10 @@ func open(ctx context.Context, o Options) (*recipes.Client, error) {
 	// This first session also checks the credentials.
 	session, err := t.Connect(ctx, addrs...)
 	if err != nil {
-		if len(failures) == 0 || errors.Is(err, proto.ErrAuthFailed) {
+		if errors.Is(err, proto.ErrAuthFailed) {
+			return nil, fmt.Errorf("check the credentials: %w", err)
+		}
+		if len(failures) == 0 {
 			failures = []string{connect.FailureReason(err, t.Timeout)}
 		}
 		if t.Hint != "" {

@@ -4,23 +4,40 @@ package lockrun
 
 import (
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"zebu/internal/text/terminal"
 )
 
-// controllingTerminal is lent to the command only when that has been stopped for using it. Until
-// then, the rest of a pipeline can read it, and Ctrl-C also reaches the calling script.
+// controllingTerminal is lent to the command, which otherwise could not read it from its own
+// process group.
 type controllingTerminal struct {
 	file *os.File // nil if there is none, as under systemd or cron
 }
 
-// openTerminal must be called after the command has started.
 func openTerminal() controllingTerminal {
-	signal.Ignore(syscall.SIGTTOU) // so that this process can use the terminal from the background
 	file, _ := os.Open("/dev/tty") // nil after an error
 	return controllingTerminal{file}
+}
+
+// start starts the command. In a pipeline, another program may need the terminal, so the command
+// gets it only when it has been stopped for using it.
+func (t controllingTerminal) start(cmd *exec.Cmd) error {
+	own := syscall.Getpgrp()
+	lends := terminal.Is(cmd.Stdin) && terminal.Is(cmd.Stdout) && t.foreground() == own
+	if lends {
+		cmd.SysProcAttr.Foreground, cmd.SysProcAttr.Ctty = true, int(t.file.Fd())
+	}
+	err := cmd.Start()
+	signal.Ignore(syscall.SIGTTOU) // so that this process can use the terminal from the background
+	if err != nil && lends {
+		_ = t.setForeground(own) // the error of the start matters more
+	}
+	return err
 }
 
 // foreground returns the process group that has the terminal, or 0.
@@ -40,14 +57,13 @@ func (t controllingTerminal) lend(g *group) bool {
 	return id == g.id || (id != 0 && id == syscall.Getpgrp() && t.setForeground(g.id) == nil)
 }
 
-// close takes the terminal back from a group that is gone.
-func (t controllingTerminal) close(g *group) {
-	defer t.file.Close()
+// takeBack takes the terminal back from a group that is gone.
+func (t controllingTerminal) takeBack(g *group) {
 	if t.foreground() != g.id || t.setForeground(syscall.Getpgrp()) != nil {
 		return
 	}
 	_ = syscall.Kill(0, syscall.SIGCONT) // the rest of a pipeline may be waiting for the terminal
-	if g.status.Signaled() && g.status.Signal() == syscall.SIGINT {
+	if g.status.Signaled() && g.status.Signal() == syscall.SIGINT && !g.gotInterrupt {
 		_ = syscall.Kill(0, syscall.SIGINT) // the calling script has missed Ctrl-C
 	}
 }
