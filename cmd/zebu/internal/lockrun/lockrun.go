@@ -79,13 +79,13 @@ func holdAndRun(ctx context.Context, o Options, signals chan os.Signal) (syscall
 	defer cancel()
 	var c *recipes.Client
 	var lease *recipes.Lease
-	acquired := make(chan error, 1)
+	var err error
+	done := make(chan struct{})
 	go func() {
-		var err error
+		defer close(done)
 		if c, err = open(waiting, o); err == nil {
 			lease, err = acquire(waiting, c, o)
 		}
-		acquired <- err
 	}()
 	defer func() {
 		if c != nil {
@@ -95,10 +95,10 @@ func holdAndRun(ctx context.Context, o Options, signals chan os.Signal) (syscall
 	select {
 	case s := <-signals:
 		cancel()
-		<-acquired
+		<-done
 		number, _ := s.(syscall.Signal)
 		return number, nil
-	case err := <-acquired:
+	case <-done:
 		if errors.Is(err, recipes.ErrNotAcquired) {
 			return 0, exit.With(ExitBusy, fmt.Errorf("another client holds the lock %s", o.Path))
 		} else if err != nil {
