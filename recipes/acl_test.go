@@ -125,3 +125,16 @@ func TestMarkerIsTheServers(t *testing.T) {
 	m := proto.InheritMarker
 	assert.Equal(t, zk.ACL{Perms: m.Perms, Scheme: m.ID.Scheme, ID: m.ID.ID}, inheritMarker)
 }
+
+func TestJoinReportsAnInheritedACLThatForbidsItsWatch(t *testing.T) {
+	t.Parallel()
+	acl := append(zk.WorldACL(zk.PermAll&^zk.PermRead), inheritMarker)
+	ctx, dir := testContext(t), dirWithACL(t, acl)
+	for id, c := range map[string]*Client{"default": client(t), "open": teamClient(t, zk.WorldACL(zk.PermAll))} {
+		require.NoError(t, c.ensure(ctx, dir+"/probe"))
+		if _, err := c.get(ctx, dir+"/probe"); err == nil {
+			t.Skip("this server does not inherit ACLs")
+		}
+		assert.ErrorIs(t, errorOf(NewGroup(c, dir).Join(ctx, id, nil)), zk.ErrNoAuth, id)
+	}
+}
