@@ -47,7 +47,7 @@ func (t *tree) checkAccess(n *node) guards {
 		t.findings.add(openBelowProtected, "%s is open, below the protected %s", n.path, g.protected)
 	}
 	if proto.Inherits(n.acl) {
-		t.hasMarker, g.marked = true, n.path
+		g.marked = n.path
 	}
 	if n.path != "/" && proto.IsProtected(n.acl) {
 		g.protected = n.path

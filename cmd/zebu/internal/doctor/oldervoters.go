@@ -10,7 +10,7 @@ import (
 	"zebu/proto"
 )
 
-var olderVoter = rule{Warning, "access",
+var olderVoter = rule{Warning, accessCheck,
 	"While Apache ZooKeeper or an older zebu leads, new znodes below these ACLs are open to " +
 		"anyone. Upgrade these voters. See docs/protocol/authentication.md#inheritance."}
 
