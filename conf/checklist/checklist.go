@@ -60,6 +60,17 @@ var rows = []Row{
 		fails:   func(c *conf.Config) bool { return c.Session.DerivedPasswords },
 	},
 	{
+		Key:     "ssl.quorum.hostnameVerification",
+		Problem: "ssl.quorum.hostnameVerification is off, and members trust the CA of clients",
+		Remedy: "A client's certificate can join as a member, and read all data. Turn the " +
+			"verification on, or give the members a CA of their own.",
+		fails: func(c *conf.Config) bool {
+			q := &c.QuorumSSL
+			checksNames := q.HostnameVerification && q.ClientHostnameVerification
+			return c.QuorumTLS() && !checksNames && q.TrustStore.Location == c.SSL.TrustStore.Location
+		},
+	},
+	{
 		Key:     WordsKey,
 		Problem: "4lw.commands.whitelist allows cons, dump, wchc or wchp",
 		Remedy: "They show sessions and paths to any client, despite ACLs. List only other " +

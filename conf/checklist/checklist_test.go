@@ -17,7 +17,11 @@ func TestUnfit(t *testing.T) {
 	const provider = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
 	const words = "4lw.commands.whitelist"
 	const members = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n"
+	const names = "ssl.quorum.hostnameVerification"
+	const unverified = members + "db.autocreate=false\nsslQuorum=true\n" + names + "=false\n"
 	for lines, want := range map[string]string{
+		unverified: names,
+		unverified + "ssl.quorum.trustStore.location=/ca": "",
 		"":                                     "",
 		"forceSync=no\nskipACL=yes":            "forceSync,skipACL",
 		"zebu.exists.skipACL=true":             "zebu.exists.skipACL",

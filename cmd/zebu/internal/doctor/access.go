@@ -19,14 +19,15 @@ var (
 		"They were created before the marker, under an older leader, or below a node with an ACL " +
 		"of its own. Repair them with 'zebu cli setAcl -R' and the ACL of the marked node."}
 	openBelowProtected = rule{Note, accessCheck, "Every client can read and change these nodes. " +
-		"Some applications, such as Kafka, intend that. Otherwise add 'inherit' to the ACL of the " +
-		"protected node, and apply it with 'zebu cli setAcl -R'."}
+		"Some applications, such as Kafka, intend that. Otherwise give the whole subtree the ACL of " +
+		"the protected node: 'zebu cli setAcl -R PATH ACL,inherit'."}
 	openQuotas = rule{Note, productionCheck, "One client can change the quotas of all others. Run " +
-		"'zebu cli setAcl " + proto.QuotaPath + " world:anyone:r', and the same for " +
-		proto.SystemPath + "."}
+		"'zebu cli setAcl " + proto.SystemPath + " world:anyone:r', and the same with -R for " +
+		proto.QuotaPath + "."}
 	guessableSessions = rule{Note, accessCheck, "Any client that can connect can take over these " +
 		"sessions. A session keeps its password, so restart its client once all servers support " +
-		"secret ones. See docs/protocol/sessions.md#secret-passwords."}
+		"secret ones. If a named server is gone, run 'zebu move-leader'. " +
+		"See docs/protocol/sessions.md#secret-passwords."}
 )
 
 // guards are the nearest ancestors of a node, other than /, that should protect it, or "".
@@ -35,18 +36,21 @@ type guards struct{ marked, protected string }
 // checkAccess reports a node that is open despite its guards, and returns those of its children.
 func (t *tree) checkAccess(n *node) guards {
 	g := n.guards
-	isSystem := n.path == proto.SystemPath || strings.HasPrefix(n.path, proto.SystemPath+"/")
+	isBelow := func(dir string) bool { return strings.HasPrefix(n.path, dir+"/") }
+	isShared := grantsAnyone(n.acl, proto.PermRead) && grantsAnyone(n.acl, proto.PermWrite)
 	switch {
-	case isSystem:
+	case isBelow(proto.QuotaPath) && grantsAnyone(n.acl, proto.PermAll&^proto.PermRead):
+		t.findings.add(openQuotas, "any client can change %s", n.path)
 		return guards{}
-	case !grantsAnyone(n.acl, proto.PermRead) || !grantsAnyone(n.acl, proto.PermWrite):
-	case proto.Inherits(n.acl): // its owner has passed that on
+	case n.path == proto.SystemPath, isBelow(proto.SystemPath):
+		return guards{}
+	case !isShared && !grantsAnyone(n.acl, proto.PermAdmin):
 	case g.marked != "":
 		t.findings.add(openBelowMarker, "%s is open, although %s passes on its ACL", n.path, g.marked)
 	case g.protected != "":
 		t.findings.add(openBelowProtected, "%s is open, below the protected %s", n.path, g.protected)
 	}
-	if proto.Inherits(n.acl) {
+	if proto.Inherits(n.acl) && !isShared {
 		g.marked = n.path
 	}
 	if n.path != "/" && proto.IsProtected(n.acl) {

@@ -41,6 +41,10 @@ type Collector struct {
 // state.Members. [Check] reports what could not be read.
 func (c *Collector) Collect(ctx context.Context, state *State) {
 	var group sync.WaitGroup
+	for _, s := range state.Servers { // first, so that the rosters count no session of this command
+		group.Go(func() { s.clock = c.askRoster(ctx, s) })
+	}
+	group.Wait()
 	for _, s := range state.Servers {
 		group.Go(func() { c.collectServer(ctx, state, s) })
 	}
@@ -71,7 +75,6 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	s.settings = fourletter.ParseConfig(c.ask(ctx, s, "conf"))
 	member := connect.MemberAt(state.Members, s.Addr)
 	s.collectWatches(ctx, state.Target, member)
-	rosterClock := c.askRoster(ctx, s) // before this command's own session exists
 	before := time.Now()
 	session, err := c.connect(ctx, s.Addr)
 	after := time.Now()
@@ -85,8 +88,6 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	isOwn := func(c connlist.Conn) bool { return c.Session == int64(session.SessionID()) }
 	if i := slices.IndexFunc(conns, isOwn); i >= 0 {
 		s.clock = offsetOf(conns[i].Established, before, after)
-	} else {
-		s.clock = rosterClock
 	}
 	if s.clock == nil {
 		s.failures["clock"] = cmp.Or(s.failures[clientChecks],

@@ -152,7 +152,9 @@ func Check(state *State) []Finding {
 	all.checkPasswords(state)
 	all.checkCoverage(state)
 	for i := range all {
-		isUnchecked := all[i].Hint == settingsUnseen.hint
+		hint, hasMarker := all[i].Hint, state.tree != nil && state.tree.hasMarker
+		isUnchecked := hint == settingsUnseen.hint || hint == treeDenied.hint ||
+			(hint == treeTooLarge.hint && hasMarker)
 		if state.Production && (isOnChecklist(all[i]) || isUnchecked) {
 			all[i].Severity = Warning
 		}
