@@ -62,7 +62,8 @@ func Advise(servers []Seen) (lines []string) {
 			why = " has the highest zxid. If the quorum is permanently lost"
 		case step.On.Has.Zxid <= 0 && step.On.Standing != recovery.Damaged:
 			why = " has no data, and no other server has any. Check the volumes, or use 'zebu " +
-				"restore'. To continue without data"
+				"restore'. For a first start with db.autocreate=false, create the file " +
+				"initialize in each dataDir (or dataLogDir), and restart. To continue without data"
 		}
 		lines = append(lines, on.Address+why+", "+terminal.Line(on.instruction(step)))
 	}

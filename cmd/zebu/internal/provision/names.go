@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"zebu/internal/monitor/memberinfo"
 	"zebu/internal/sys/exit"
 )
 
@@ -41,6 +42,9 @@ func parseHosts(texts []string) (hosts []string, err error) {
 		host, problem := parseHost(text)
 		if problem == "" && slices.Contains(hosts, host) {
 			problem = "is given twice"
+		}
+		if problem == "" && len(texts) > 1 && memberinfo.IsLoopback(host) {
+			problem = "is a loopback address, which other servers cannot reach"
 		}
 		if problem != "" {
 			return nil, invalid("the host name %q %s", text, problem)
