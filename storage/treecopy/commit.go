@@ -47,9 +47,12 @@ func (m *Mirror) startBatch(ctx context.Context, visits []*visit) (*writer, erro
 		p.changes = append(append(p.changes, changes...), removals...)
 		return w, nil
 	}
-	if m.verify || m.o.DryRun {
+	if m.verify {
 		m.report(changes, removals)
 		return w, nil
+	}
+	if m.o.DryRun {
+		return w, m.commit(ctx, append(changes, removals...))
 	}
 	w.done.Go(func() {
 		w.err = m.commit(ctx, changes)
@@ -121,15 +124,15 @@ func (m *Mirror) commit(ctx context.Context, changes []change) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	if m.o.DryRun {
-		m.report(changes)
-		return nil
-	}
 	if m.keysInherit {
 		var err error
 		if changes, err = m.inheritForKeys(ctx, changes); err != nil {
 			return err
 		}
+	}
+	if m.o.DryRun {
+		m.report(changes)
+		return nil
 	}
 	return m.dst.write(ctx, changes, func(ch *change, err error) error {
 		switch {

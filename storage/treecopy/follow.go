@@ -149,7 +149,6 @@ func (m *Mirror) copyPaths(ctx context.Context, paths []string) error {
 	paths = m.withSkippedParents(paths)
 	slices.Sort(paths) // parents first
 	clear(m.present)
-	clear(m.plannedMarkers)
 	var removals []change
 	for batch := range slices.Chunk(slices.Compact(paths), batchNodes) {
 		var visits []*visit

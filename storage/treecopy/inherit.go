@@ -7,7 +7,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"sync"
+	"time"
 
 	"zebu/internal/client"
 	"zebu/proto"
@@ -15,46 +16,40 @@ import (
 
 // ErrHiddenParent reports that the znode for a key cannot get the ACL of its parent.
 var ErrHiddenParent = errors.New("the node would get the ACL of its parent, which is hidden from " +
-	"this user; use --dst-auth with admin permission there, or --acl=open to make it open to anyone")
+	"this user; use --dst-auth with admin permission there, or --acl=open, which makes it open " +
+	"to anyone unless the parent has inherit and the leader supports that")
 
 // isInherited reports whether a server may have given the ACL got to a node that asked for want.
 func isInherited(want, got []proto.ACL) bool {
 	return proto.Inherits(got) && client.SameACL(want, client.OpenACL())
 }
 
-// readParentMarker sets v.belowMarker if it matters. A hidden ACL counts as one with the marker.
-func (m *Mirror) readParentMarker(ctx context.Context, v *visit) error {
-	z, ok := m.dst.(*zkStore)
-	if !ok || v.src == nil || v.dst == nil || !isInherited(m.aclFor(v.src), v.dst.acl) {
-		return nil
-	}
-	abs := join(z.session().Root()+z.root, v.path)
-	if abs == "/" {
-		return nil
-	}
-	err := z.do(ctx, func(c *client.Client) error {
-		acl, _, err := c.Absolute().ACL(ctx, parent(strings.TrimSuffix(abs, "/")))
-		v.belowMarker = proto.Inherits(acl)
-		return err
-	})
-	if errors.Is(err, proto.ErrNoAuth) {
-		v.belowMarker, err = true, nil
-	}
-	return err
-}
-
-// updatedACL returns the ACL that an existing node must have. If the source's is open, an inherited
-// one stays for as long as the parent has the marker.
+// updatedACL returns the ACL that an existing node must have. The open ACL is only the default of
+// most clients, so it never replaces one with the marker.
 func (m *Mirror) updatedACL(v *visit) []proto.ACL {
-	belowMarker, isPlanned := m.plannedMarkers[parent(v.path)]
-	if !isPlanned || v.path == "/" {
-		belowMarker = v.belowMarker
-	}
 	acl := m.aclFor(v.src)
-	if belowMarker && isInherited(acl, v.dst.acl) {
+	if isInherited(acl, v.dst.acl) {
 		return v.dst.acl
 	}
 	return acl
+}
+
+// voterCheck remembers for a second whether all voters inherit, because each parent asks.
+type voterCheck struct {
+	mu      sync.Mutex
+	expires time.Time
+	inherit bool
+}
+
+// allInherit reports whether the servers are seen to have no voter that ignores the marker.
+func (v *voterCheck) allInherit(ctx context.Context, c *client.Client) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if time.Now().After(v.expires) {
+		older, err := c.OlderVoters(ctx)
+		v.inherit, v.expires = err == nil && older == "", time.Now().Add(time.Second)
+	}
+	return v.inherit
 }
 
 // inheritForKeys gives the znodes that are created for keys their [InheritedACL]. It reports and

@@ -28,10 +28,8 @@ type Mirror struct {
 
 	// present has paths that are known to exist at the destination; see createParents.
 	present map[string]struct{}
-	// plannedMarkers has the paths at which this pass adds (true) or removes the marker for
-	// inheritance.
-	plannedMarkers map[string]bool
-	keysInherit    bool // see inheritForKeys
+
+	keysInherit bool // see inheritForKeys
 
 	// sequential has the numbers of the sequential nodes that have been compared since the counters
 	// were last advanced.
@@ -118,9 +116,7 @@ func newMirror(o Options) *Mirror {
 		kept:         map[string]struct{}{},
 		planned:      map[string]int32{},
 		emptyIsNull:  o.Source.Etcd || o.Destination.Etcd,
-
-		plannedMarkers: map[string]bool{},
-		keysInherit:    o.Source.Etcd && !o.Destination.Etcd && o.ACL != ACLOpen && o.ACL != ACLSkip,
+		keysInherit:  o.Source.Etcd && !o.Destination.Etcd && o.ACL != ACLOpen && o.ACL != ACLSkip,
 	}
 }
 

@@ -30,15 +30,22 @@ func InheritedACL(ctx context.Context, c *client.Client, path string) ([]proto.A
 
 // ChildACL returns the ACL for a new node below one with acl. That is the same ACL, so whoever can
 // create the node can also create its children. But if acl lets anyone replace children anyway, it
-// is the open ACL: such an ACL of / usually grants nobody ADMIN.
-func ChildACL(acl []proto.ACL) ([]proto.ACL, error) {
+// is the open ACL: such an ACL of / usually grants nobody ADMIN. It is the open one too if acl is
+// masked and the servers of c will put it in its place.
+func ChildACL(ctx context.Context, c *client.Client, acl []proto.ACL) ([]proto.ACL, error) {
+	return borrowZK(c, "/").childACL(ctx, acl)
+}
+
+func (z *zkStore) childACL(ctx context.Context, acl []proto.ACL) ([]proto.ACL, error) {
 	switch {
 	case !proto.IsProtected(acl):
 		return client.OpenACL(), nil
-	case client.IsMasked(acl):
-		return nil, ErrHiddenACL
+	case !client.IsMasked(acl):
+		return acl, nil
+	case proto.Inherits(acl) && z.voters.allInherit(ctx, z.session()):
+		return client.OpenACL(), nil
 	}
-	return acl, nil
+	return nil, ErrHiddenACL
 }
 
 func (z *zkStore) inheritedACL(ctx context.Context, abs string) (acl []proto.ACL, err error) {
@@ -54,7 +61,7 @@ func (z *zkStore) inheritedACL(ctx context.Context, abs string) (acl []proto.ACL
 		case errors.Is(err, proto.ErrNoAuth):
 			err = ErrHiddenACL
 		case err == nil:
-			acl, err = ChildACL(acl)
+			acl, err = z.childACL(ctx, acl)
 		}
 		if err == nil {
 			return acl, nil
@@ -114,7 +121,7 @@ func (p *Plan) inheritACLs(ctx context.Context, src treeSource, z *zkStore) (err
 		switch above, isPlanned := planned[parent(ch.path)]; {
 		case ch.kind != create || !src[ch.path].implied:
 		case isPlanned:
-			ch.acl, err = ChildACL(above)
+			ch.acl, err = z.childACL(ctx, above)
 		default:
 			ch.acl, err = z.inheritedACL(ctx, join(z.root, ch.path))
 		}

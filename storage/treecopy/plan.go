@@ -135,9 +135,6 @@ func (m *Mirror) planUpdate(v *visit) (changes []change) {
 		}
 	default:
 		ch := change{kind: setACL, path: v.path, acl: acl, version: d.aclVersion, czxid: d.czxid}
-		if proto.Inherits(acl) != proto.Inherits(d.acl) {
-			m.plannedMarkers[v.path] = proto.Inherits(acl)
-		}
 		if dataDiffers && hasOtherReaders(d.acl, acl) {
 			changes[0].protection = new(ch)
 			// Only the protection checks the czxid, because the session may not read it afterwards.

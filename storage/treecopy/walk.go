@@ -18,7 +18,6 @@ type visit struct {
 	selected     bool // otherwise the node is visited only for its descendants
 	missingAtDst bool // the destination does not have it, so it is not read there
 	changed      bool // read it at the destination even if the source does not have it
-	belowMarker  bool // the destination's parent has the marker; see readParentMarker
 	src, dst     *node
 	err          error // concerns only this node
 }
@@ -57,9 +56,6 @@ func (m *Mirror) fetch(ctx context.Context, visits []*visit) error {
 		case v.src != nil || v.changed:
 			v.dst, err = m.dst.read(ctx, v.path, v.selected && m.o.ACL != ACLSkip)
 			v.releaseData()
-		}
-		if err == nil {
-			err = m.readParentMarker(ctx, v)
 		}
 		if err != nil {
 			return fmt.Errorf("destination: %w", err)
@@ -144,7 +140,6 @@ func (m *Mirror) compareAll(ctx context.Context) error {
 	for _, n := range perPass {
 		n.Store(0)
 	}
-	clear(m.plannedMarkers)
 	c.total.Store(int64(total))
 	root := &visit{path: "/"}
 	root.selected, _ = m.filter.selects("/")

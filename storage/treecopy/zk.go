@@ -47,6 +47,7 @@ type zkStore struct {
 	c          atomic.Pointer[client.Client]
 	queue      atomic.Pointer[changeQueue] // set by watch
 	landmarks  landmarks[nodeMark]
+	voters     voterCheck
 	renewing   *semaphore.Weighted // a lock that a check can give up on
 	events     sync.Map            // *client.Client -> the number of its forwarded events
 	eventLoops sync.WaitGroup

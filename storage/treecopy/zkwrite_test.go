@@ -29,7 +29,7 @@ func TestIsMoreOpen(t *testing.T) {
 
 func TestParentIsOpenOnlyIfAnyoneMayReplaceIt(t *testing.T) {
 	acl := grant(anyone, proto.PermAll&^proto.PermCreate)
-	got, err := ChildACL(acl)
+	got, err := borrowZK(nil, "/").childACL(t.Context(), acl)
 	require.NoError(t, err)
 	assert.Equal(t, acl, got)
 }

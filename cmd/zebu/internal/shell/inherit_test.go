@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 
 	"zebu/internal/client"
 	"zebu/internal/client/fourletter"
+	"zebu/proto"
 )
 
 const teamACL = oldID + ":cdrwa,inherit"
@@ -194,9 +196,75 @@ func TestExportAndImportKeepInherit(t *testing.T) {
 		assert.Equal(t, "/t "+teamACL+"\n", run(t, o, "getAcl -R /t").out)
 		assert.Equal(t, outcome{}, run(t, o, "diff -a /t/app /app"))
 	}
-	require.Zero(t, run(t, o, "setAcl /t --remove inherit").code)
-	require.Zero(t, run(t, o, open, "import", "-", "/t/app").code)
-	assert.Equal(t, "/t/app world:anyone:cdrwa\n", run(t, o, "getAcl -R /t/app").out)
+	require.Zero(t, run(t, o, open, "import", "-", "/t").code)
+	assert.Equal(t, "/t "+teamACL+"\n", run(t, o, "getAcl -R /t").out, "onto the marker")
+}
+
+func TestCreateBelowMaskedMarker(t *testing.T) {
+	const acl = oldID + ":cdrw," + newID + ":cdrwa,inherit"
+	o := startWithTree(t)
+	app, super := as(o, "app:old"), as(o, "app:new")
+	require.Zero(t, run(t, super, "create /t '' "+acl).code)
+	got := run(t, app, "create /t/a\ncreate -p /t/b/c/d")
+	require.Zero(t, got.code, got.err)
+	assert.Equal(t, "/t "+acl+"\n", run(t, super, "getAcl -R /t").out)
+
+	for _, answer := range []string{`{"self":1}`, "addr is not in the whitelist."} {
+		older := answering(app, map[string]string{"addr": answer})
+		assert.Equal(t, ExitPermission, run(t, older, "create -p /t/x/y").code)
+		got = run(t, older, "create /t/x")
+		assert.Equal(t, ExitPermission, got.code)
+		assert.Contains(t, got.err, "create /t/x DATA auth::cdrwa,inherit\n")
+		got = run(t, older, "create /t/x DATA auth::cdrwa,inherit\ndelete /t/x")
+		assert.Zero(t, got.code, got.err)
+	}
+}
+
+// beforeMarker calls f before each write to the server that has the marker.
+func beforeMarker(o Options, f func()) Options {
+	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := client.DialPlain(ctx, network, addr)
+		return &markerConn{conn, f}, err
+	}
+	return o
+}
+
+type markerConn struct {
+	net.Conn
+	before func()
+}
+
+func (c *markerConn) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), proto.InheritMarker.ID.ID) {
+		c.before()
+	}
+	return c.Conn.Write(p)
+}
+
+func TestRecursiveSetACLCoversNewNodes(t *testing.T) {
+	o := as(startWithTree(t), "app:old")
+	for _, args := range []string{
+		"auth::cdrwa,inherit",
+		"--remove world:anyone:cdrwa --add auth::cdrwa,inherit",
+	} {
+		require.Zero(t, run(t, o, "create -p /t/a").code)
+		write := sync.OnceFunc(func() { run(t, o, "delete /t/a\ncreate /t/a\ncreate -p /t/b/c") })
+		got := run(t, beforeMarker(o, write), "setAcl -R /t "+args)
+		assert.Zero(t, got.code, got.err)
+		assert.Equal(t, "/t "+teamACL+"\n", run(t, o, "getAcl -R /t\ndeleteall /t").out, args)
+	}
+
+	require.Zero(t, run(t, o, "create /t").code)
+	inheriting := beforeMarker(o, func() { run(t, o, "create -s /t/n '' world:anyone:cdrwa") })
+	assert.Zero(t, run(t, inheriting, "setAcl -R /t "+teamACL).code)
+	endless := beforeMarker(o, func() { run(t, o, "create -s /t/n '' world:anyone:ra") })
+	got := run(t, endless, "setAcl -R /t "+teamACL)
+	assert.Equal(t, ExitFailed, got.code)
+	assert.Contains(t, got.err, "keep creating nodes")
+
+	got = run(t, o, "setAcl -R /t "+newID+":cdrwa,inherit")
+	assert.Zero(t, got.code, "the user has given the tree away")
+	assert.Contains(t, got.err, "Warning: cannot check")
 }
 
 func TestInheritIsNotCheckedWithoutSession(t *testing.T) {

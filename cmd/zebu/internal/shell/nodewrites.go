@@ -128,7 +128,7 @@ func create(ctx context.Context, c *call) error {
 			return err
 		}
 	}
-	if err := c.checkInherit(ctx, n.ACL); err != nil {
+	if err := c.checkInherit(ctx, parent(path), n.ACL); err != nil {
 		return err
 	}
 	made, err := c.createNode(ctx, n)

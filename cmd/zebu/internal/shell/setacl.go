@@ -29,7 +29,7 @@ func setACL(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkAddedInherit(ctx, path, acl); err != nil {
+	if err := c.checkInherit(ctx, path, acl); err != nil {
 		return err
 	}
 	if c.has("R") {
@@ -54,17 +54,18 @@ type aclChange struct {
 }
 
 func (c *call) replaceACLs(ctx context.Context, acl []proto.ACL, version int32) error {
-	var changes []*aclChange
+	plan := newACLPlan(func(n *node) (*aclChange, error) {
+		return &aclChange{path: n.path, acl: acl, version: version}, nil
+	})
 	err := c.walk(ctx, c.args[0], walkOptions{}, func(n *node) error {
-		changes = append(changes, &aclChange{path: n.path, acl: acl, version: version})
-		return checkACLVersion(n, version)
+		return cmp.Or(plan.add(n), checkACLVersion(n, version))
 	})
 	if err != nil {
 		return beforeFirstChange(err)
 	}
-	changed, err := c.writeACLs(ctx, changes)
+	changed, err := c.applyACLPlan(ctx, plan)
 	if err != nil && changed > 0 {
-		c.printInfo("Changed %d of %d ACLs", changed, len(changes))
+		c.printInfo("Changed %d of %d ACLs", changed, plan.nodes)
 	}
 	return err
 }
@@ -76,34 +77,24 @@ func (c *call) editACLs(ctx context.Context, version int32) error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkAddedInherit(ctx, c.args[0], edit.add); err != nil {
+	if err := c.checkInherit(ctx, c.args[0], edit.add); err != nil {
 		return err
 	}
-	var changes []*aclChange
-	total, unknown := 0, slices.Concat(edit.remove, edit.like)
-	plan := func(n *node) error {
-		total++
+	plan, unknown := newACLPlan(edit.change), slices.Concat(edit.remove, edit.like)
+	err = c.eachACL(ctx, func(n *node) error {
 		unknown = slices.DeleteFunc(unknown, func(a proto.ACL) bool { return matches(n.acl, a) })
-		switch acl := edit.apply(n.acl); {
-		case client.IsMasked(acl):
-			return &hintedError{withPath(n.path, proto.ErrNoAuth), maskedHint}
-		case client.IsEmptyACL(acl):
-			return &usageError{"the ACL of " + n.path + " would be empty: add another entry first"}
-		case !client.SameACL(acl, n.acl):
-			changes = append(changes, &aclChange{path: n.path, acl: acl, version: n.stat.Aversion})
-		}
-		return checkACLVersion(n, version)
-	}
-	if err := c.eachACL(ctx, plan); err != nil {
+		return cmp.Or(plan.add(n), checkACLVersion(n, version))
+	})
+	if err != nil {
 		return beforeFirstChange(err)
 	}
 	if len(unknown) > 0 {
 		return beforeFirstChange(c.unknownEntries(unknown))
 	}
-	changed, err := c.writeACLs(ctx, changes)
-	c.printInfo("Changed %d of %d ACLs", changed, total)
+	changed, err := c.applyACLPlan(ctx, plan)
+	c.printInfo("Changed %d of %d ACLs", changed, plan.nodes)
 	if err == nil && c.json {
-		return c.emit(map[string]any{"path": c.args[0], "changed": changed, "nodes": total}, "")
+		return c.emit(map[string]any{"path": c.args[0], "changed": changed, "nodes": plan.nodes}, "")
 	}
 	return err
 }
@@ -194,6 +185,19 @@ func (c *call) aclEdit() (e aclEdit, err error) {
 		err = &usageError{"no stored ACL has the scheme auth: remove an entry that getAcl prints"}
 	}
 	return e, err
+}
+
+// change returns the write that a node needs, or nil.
+func (e aclEdit) change(n *node) (*aclChange, error) {
+	switch acl := e.apply(n.acl); {
+	case client.IsMasked(acl):
+		return nil, &hintedError{withPath(n.path, proto.ErrNoAuth), maskedHint}
+	case client.IsEmptyACL(acl):
+		return nil, &usageError{"the ACL of " + n.path + " would be empty: add another entry first"}
+	case !client.SameACL(acl, n.acl):
+		return &aclChange{path: n.path, acl: acl, version: n.stat.Aversion}, nil
+	}
+	return nil, nil
 }
 
 // apply revokes permissions, and then grants them. An entry that loses its last one is dropped.
