@@ -216,11 +216,12 @@ func (c *Client) authenticate(scheme string, auth []byte) {
 func (c *Client) Conn() *zk.Conn { return c.conn }
 
 // SafetyMargin returns the time between the loss of a lease for lack of responses and the earliest
-// expiry of its session: a sixth of the session timeout that the server has granted.
+// expiry of its session: a sixth of the session timeout that the server has granted. The package
+// documentation has the limits of this guarantee.
 func (c *Client) SafetyMargin() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.granted.timeout / 6
+	return c.granted.margin()
 }
 
 // Close ends the session and everything that it holds. It waits for the client's goroutines, except
@@ -297,7 +298,7 @@ func (c *Client) handleEvent(e zk.Event) {
 // response itself may have been queued for any time. The period's timer always runs, so that its
 // end does not depend on go-zookeeper noticing a failure. The caller holds c.mu.
 func (c *Client) renewSession(sent time.Time) {
-	now, until := time.Now(), sent.Add(c.granted.timeout*5/6)
+	now, until := time.Now(), sent.Add(c.granted.period())
 	if s := c.current; s != nil && s.id == c.granted.id && now.Before(s.until) {
 		if until.After(s.until) {
 			s.until = until

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,9 @@ func (d *dialer) dial(network, address string, timeout time.Duration) (net.Conn,
 	defer c.mu.Unlock()
 	if err != nil {
 		c.connErr = err
+		if !strings.Contains(err.Error(), address) {
+			c.connErr = fmt.Errorf("%s: %w", address, err)
+		}
 		return nil, err
 	}
 	c.connErr = fmt.Errorf("%s accepts connections but no session: it may have no quorum, or "+
@@ -90,6 +94,8 @@ type trackedConn struct {
 	// isProbe is set if the connection only asks whether the session has expired. A server that has
 	// lost its data refuses a client that has seen a later zxid, so a probe states none.
 	isProbe bool
+
+	timeout time.Duration // of the session, from the connect response
 
 	connectSent time.Time    // when the connect request was sent
 	unanswered  sendTimes    // of the later requests
@@ -140,18 +146,9 @@ func (s *sendTimes) take(xid int32) time.Time {
 	return times[0]
 }
 
-// SetReadDeadline implements [net.Conn]. go-zookeeper would wait for the connect response for more
-// than six session timeouts.
-func (c *trackedConn) SetReadDeadline(t time.Time) error {
-	if !c.hasSession {
-		t = c.connectBy
-	}
-	return c.Conn.SetReadDeadline(t)
-}
-
 // Read implements [net.Conn].
 func (c *trackedConn) Read(b []byte) (int, error) {
-	n, err := c.in.Read(b)
+	n, err := c.readPaced(b)
 	if err := c.scan(b[:n]); err != nil {
 		return 0, err
 	}
@@ -183,6 +180,7 @@ func (c *trackedConn) Write(b []byte) (int, error) {
 	switch {
 	case c.connectSent.IsZero(): // connect request: length, protocol version, last zxid seen
 		c.connectSent = time.Now()
+		b = withTimeout(b, c.o.SessionTimeout)
 		if c.isProbe {
 			b = withZxid(b, 8, 0)
 		}
@@ -264,7 +262,7 @@ func (c *trackedConn) handleConnectResponse() error {
 	c.unused++
 	c.client.mu.Lock()
 	defer c.client.mu.Unlock()
-	c.client.granted = grant{id, time.Duration(int32At(c.head[:], 8)) * time.Millisecond}
+	c.client.granted = grant{id, c.timeout}
 	c.client.renewSession(c.connectSent)
 	return nil
 }

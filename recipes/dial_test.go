@@ -28,6 +28,7 @@ type scripted struct {
 	net.Conn
 	n             int   // of the connection, from 0
 	zxid, session int64 // from the connect request
+	timeout       int32 // likewise
 }
 
 func (s *scripted) read() []byte {
@@ -83,6 +84,7 @@ func connectScripted(t *testing.T, o Options, script func(*scripted)) (*Client, 
 			defer far.Close()
 			if b := s.read(); b != nil {
 				s.zxid, s.session = int64(binary.BigEndian.Uint64(b[4:])), int64(binary.BigEndian.Uint64(b[16:]))
+				s.timeout = int32At(b, 12)
 				script(s)
 			}
 		}()
@@ -137,7 +139,7 @@ func TestSessionEndsByOwnClock(t *testing.T) {
 			})
 			s, start := must.Get(c.session(t.Context()))(t), time.Now()
 			<-s.ctx.Done()
-			assert.Equal(t, scriptedTimeout*5/6, time.Since(start))
+			assert.Equal(t, scriptedTimeout/2, time.Since(start))
 		})
 	}
 }
@@ -160,17 +162,17 @@ func TestQueuedResponsesDoNotExtendThePeriod(t *testing.T) {
 				lastRequest <- time.Now()
 				go func() { _, _ = io.Copy(io.Discard, s) }()
 				for _, r := range requests {
-					time.Sleep(scriptedTimeout / 4)
+					time.Sleep(scriptedTimeout / 5)
 					s.write(r[:4], int64(7), int32(0), [68]byte{})
 				}
 			})
 			s := must.Get(c.session(t.Context()))(t)
-			time.Sleep(time.Second)
+			time.Sleep(scriptedTimeout / 24) // before the first ping
 			for range reads {
 				go func() { _, _, _ = c.conn.Exists("/") }()
 			}
 			<-s.ctx.Done()
-			assert.Equal(t, scriptedTimeout*5/6, time.Since(<-lastRequest))
+			assert.Equal(t, scriptedTimeout/2, time.Since(<-lastRequest))
 			time.Sleep(scriptedTimeout / 2)
 			assert.Nil(t, c.sessionByID(1), "a new period")
 		})
@@ -192,14 +194,14 @@ func TestResponsesThatRenewNoSession(t *testing.T) {
 				}
 			})
 			s, start := must.Get(c.session(t.Context()))(t), time.Now()
-			time.Sleep(time.Second)
+			time.Sleep(scriptedTimeout / 24) // before the first ping
 			if code == 0 {
 				require.NoError(t, c.conn.AddAuth("digest", []byte("a:b")))
 			} else {
 				_, _, _ = c.conn.Exists("/")
 			}
 			<-s.ctx.Done()
-			assert.Equal(t, scriptedTimeout*5/6, time.Since(start))
+			assert.Equal(t, scriptedTimeout/2, time.Since(start))
 		})
 	}
 }
@@ -312,7 +314,7 @@ func TestLateResponseBeginsAnotherPeriod(t *testing.T) {
 		c, count := connectScripted(t, Options{}, func(s *scripted) {
 			s.grant(1)
 			for range 2 {
-				time.Sleep(scriptedTimeout * 11 / 24)
+				time.Sleep(scriptedTimeout * 7 / 24)
 				s.write(int32(-1), int64(-1), int32(0), int32(3), int32(3), int32(1), []byte("/"))
 			}
 			for s.respond(0) {

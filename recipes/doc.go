@@ -15,11 +15,14 @@
 // may then hold them.
 //
 // A server ends a session when it has received nothing from the client for the session timeout. A
-// client without a connection cannot see that. It therefore gives the session up five sixths of
-// the timeout after it has sent the last request that got a response. A program that stops its work
-// when [Lease.Context] ends thus stops before another client can get the lease. This assumes that
-// all clocks run at the same speed. A process that is suspended for longer cannot stop in time,
-// with any lock service. Fencing tokens protect against that.
+// client without a connection cannot see that. A response from zebu guarantees the session for two
+// thirds of the timeout, even if that server is cut off from its leader. The client therefore gives
+// the session up half the timeout after it has sent the last request that got a response. A program
+// that stops its work when [Lease.Context] ends thus stops before another client can get the lease.
+//
+// This assumes that all clocks run at the same speed. A suspended process cannot stop in time, with
+// any lock service. With Apache ZooKeeper, nor can a client whose server is cut off from the
+// leader, because that server responds for syncLimit ticks. Fencing tokens protect against both.
 //
 // # Fencing
 //

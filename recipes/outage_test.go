@@ -62,3 +62,12 @@ func TestOutageIsReportedOncePerMinuteAndServer(t *testing.T) {
 		assert.Equal(t, 1, strings.Count(output.String(), "connected to b"))
 	})
 }
+
+func TestOutageNamesTheAddress(t *testing.T) {
+	t.Parallel()
+	output := tooltest.NewTranscript()
+	dial := func(string, string, time.Duration) (net.Conn, error) { return nil, io.EOF }
+	c := must.Get(Connect([]string{server.Addr}, Options{Dial: dial, Logger: log.New(output, "", 0)}))(t)
+	defer c.Close()
+	output.Await(t, "retrying: "+server.Addr+": EOF")
+}
