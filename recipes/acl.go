@@ -124,6 +124,21 @@ func (c *Client) checkParent(ctx context.Context, p string) error {
 		"'zebu cli setAcl'", ErrProtectedParent, dir)
 }
 
+// predictRefusal returns [ErrProtectedParent] if creating p and its missing parents would. It
+// leaves all other errors to the creation.
+func (c *Client) predictRefusal(ctx context.Context, p string) error {
+	for ; p != "/"; p = path.Dir(p) {
+		err := c.checkParent(ctx, p)
+		if errors.Is(err, ErrProtectedParent) {
+			return err
+		}
+		if !errors.Is(err, zk.ErrNoNode) {
+			break
+		}
+	}
+	return nil
+}
+
 func (c *Client) readParent(ctx context.Context, dir string) (parentKind, error) {
 	kind, err := retry(ctx, c, func(conn *zk.Conn) (parentKind, error) {
 		acl, _, err := conn.GetACL(dir)

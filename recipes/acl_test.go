@@ -138,3 +138,11 @@ func TestJoinReportsAnInheritedACLThatForbidsItsWatch(t *testing.T) {
 		assert.ErrorIs(t, errorOf(NewGroup(c, dir).Join(ctx, id, nil)), zk.ErrNoAuth, id)
 	}
 }
+
+func TestUnhealthyInstanceBelowAProtectedParent(t *testing.T) {
+	t.Parallel()
+	r := NewRegistry(teamClient(t, nil), dirWithACL(t, teamACL)+"/services", CuratorServices)
+	down := Health{Check: func(context.Context) error { return assert.AnError }}
+	_, err := r.Register(testContext(t), Instance{Service: "a"}, down)
+	assert.ErrorIs(t, err, ErrProtectedParent)
+}

@@ -115,7 +115,8 @@ type Registration struct {
 // instance is listed. It fails if the layout cannot store the instance's Weight or Params.
 //
 // If h has a Check, an instance whose check fails is removed from the list until a check succeeds.
-// The first check runs before the instance is listed. If it fails, Register still returns nil.
+// The first check runs before the instance is listed. If it fails, that is no error, but
+// Register still reports [ErrProtectedParent]. Later failures to list the instance are logged.
 func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registration, error) {
 	if i.ID == "" {
 		i.ID = uuid()
@@ -142,10 +143,13 @@ func (r *Registry) Register(ctx context.Context, i Instance, h Health) (*Registr
 	running, stop := context.WithCancel(context.Background())
 	reg.stop = stop
 	if h.Check == nil || h.Check(ctx) == nil {
-		if err := reg.register(ctx, data); err != nil {
-			stop()
-			return nil, fmt.Errorf("register %q: %w", i.Service, err)
-		}
+		err = reg.register(ctx, data)
+	} else {
+		err = r.c.predictRefusal(ctx, reg.path)
+	}
+	if err != nil {
+		stop()
+		return nil, fmt.Errorf("register %q: %w", i.Service, err)
 	}
 	if h.Check == nil {
 		close(reg.done)
@@ -197,7 +201,10 @@ func (reg *Registration) runHealthChecks(ctx context.Context, h Health, data []b
 		case ctx.Err() != nil:
 			return
 		case healthy && p == nil:
-			_ = reg.register(ctx, data) // if it fails, the next check tries again
+			err := reg.register(ctx, data)
+			if err != nil && ctx.Err() == nil && !reg.r.c.isClosed() {
+				reg.r.c.logger.Printf("recipes: cannot register %s, retrying: %v", reg.path, err)
+			}
 		case !healthy && p != nil:
 			reg.mu.Lock()
 			reg.p = nil
