@@ -21,7 +21,8 @@ recipes and Curator's InterProcessMutex.
 The command gets the fencing token in ZEBU_LOCK_TOKEN, and the path of the holder's
 znode in ZEBU_LOCK_NODE. Signals are forwarded to its process group. If the lock is
 lost, the group gets SIGTERM, and SIGKILL after a twelfth of the session timeout.
-Only the token protects against a suspended host or a session that was ended.
+Only the token protects against a suspended host, a session that was ended, or an
+Apache ZooKeeper server that is cut off from its leader.
 See docs/reference/cli.md#locks.
 
 The exit code is the command's, 128 plus the signal that killed it, or:

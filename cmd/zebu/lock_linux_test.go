@@ -275,3 +275,17 @@ func TestPartitionedLockKillsTheGroupBeforeTheNextHolderStarts(t *testing.T) {
 	lt.expectExit(next, 0, "")
 	lt.expectExit(p, lockrun.ExitLost, "TERM\n")
 }
+
+func TestLockWaitThatEndsWithoutAConnection(t *testing.T) {
+	t.Parallel()
+	lt := newLockTest(t, "")
+	holder := lt.start("/a", "cat")
+	lt.awaitContenders("/a", 1)
+	proxy := peertest.NewProxy(t, lt.addr)
+	p := lt.start("--only --server "+proxy.Addr()+" --wait 3s --session-timeout 1s /a", "true")
+	lt.awaitContenders("/a", 2)
+	proxy.Set(lt.addr, true)
+	lt.expectExit(p, lockrun.ExitFailed, "--wait is over")
+	holder.input.Close()
+	lt.expectExit(holder, 0, "")
+}

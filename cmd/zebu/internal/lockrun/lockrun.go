@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/go-zookeeper/zk"
+
 	"zebu/cmd/zebu/internal/connect"
 	"zebu/internal/sys/exit"
 	"zebu/internal/text/terminal"
@@ -132,15 +134,19 @@ func holdAndRun(ctx context.Context, o Options, signals chan os.Signal) (syscall
 	return 0, nil
 }
 
-// acquire returns recipes.ErrNotAcquired if it has waited in vain for another holder.
+var errWaitOver = errors.New("--wait is over")
+
+// acquire returns recipes.ErrNotAcquired if it has waited in vain for another holder. If it is
+// disconnected when the wait ends, the error says why instead.
 func acquire(ctx context.Context, c *recipes.Client, o Options) (*recipes.Lease, error) {
 	mutex := recipes.NewMutex(c, o.Path, o.Lock)
-	waiting, stopWaiting := context.WithTimeoutCause(ctx, o.Wait, recipes.ErrNotAcquired)
+	waiting, stopWaiting := context.WithTimeoutCause(ctx, o.Wait, errWaitOver)
 	defer stopWaiting()
 	if o.Wait < o.SessionTimeout { // however short the wait is, there is time to get a free lock
 		trying, stopTrying := context.WithTimeout(ctx, o.SessionTimeout)
 		defer stopTrying()
-		if lease, err := mutex.TryLock(trying); !errors.Is(err, recipes.ErrNotAcquired) {
+		lease, err := mutex.TryLock(trying)
+		if !errors.Is(err, recipes.ErrNotAcquired) {
 			return lease, err
 		}
 	}
@@ -148,7 +154,11 @@ func acquire(ctx context.Context, c *recipes.Client, o Options) (*recipes.Lease,
 		note := time.AfterFunc(time.Second, func() { messages.Print("waiting for the lock ", o.Path) })
 		defer note.Stop()
 	}
-	return mutex.Lock(waiting)
+	lease, err := mutex.Lock(waiting)
+	if errors.Is(err, errWaitOver) && c.Conn().State() == zk.StateHasSession {
+		return nil, recipes.ErrNotAcquired
+	}
+	return lease, err
 }
 
 func startError(err error) error {

@@ -70,8 +70,8 @@ func open(ctx context.Context, o Options) (*recipes.Client, error) {
 	})
 }
 
-// chooseACL returns the ACL of the nearest existing znode at or above dir, if that is protected.
-// It returns nil if the server inherits it, and for the root.
+// chooseACL returns the ACL for a lock, from the nearest existing znode at or above dir other than
+// the root.
 func chooseACL(ctx context.Context, session *client.Client, dir string) ([]zk.ACL, error) {
 	for ; dir != "/"; dir = path.Dir(dir) {
 		acl, _, err := session.ACL(ctx, dir)
@@ -83,19 +83,27 @@ func chooseACL(ctx context.Context, session *client.Client, dir string) ([]zk.AC
 				"admits, with --auth or --cert", dir)
 		case err != nil:
 			return nil, fmt.Errorf("read the ACL of %s: %w", dir, err)
-		case proto.Inherits(acl) || !proto.IsProtected(acl):
-			return nil, nil
-		case client.IsMasked(acl):
-			return nil, fmt.Errorf("cannot copy the ACL of %s to the lock: use an identity with "+
-				"ADMIN permission there, or add 'inherit' to that ACL", dir)
 		}
-		var copied []zk.ACL
-		for _, e := range acl {
-			copied = append(copied, zk.ACL{Perms: e.Perms, Scheme: e.ID.Scheme, ID: e.ID.ID})
-		}
-		return copied, nil
+		return copyACL(dir, acl)
 	}
 	return nil, nil
+}
+
+// copyACL returns the ACL of dir if that is protected, and otherwise nil. Apache ZooKeeper ignores
+// the marker, so it leaves the copying to the server only if the ACL is masked.
+func copyACL(dir string, acl []proto.ACL) ([]zk.ACL, error) {
+	switch {
+	case !proto.IsProtected(acl), client.IsMasked(acl) && proto.Inherits(acl):
+		return nil, nil
+	case client.IsMasked(acl):
+		return nil, fmt.Errorf("cannot copy the ACL of %s to the lock: use an identity with "+
+			"ADMIN permission there, or add 'inherit' to that ACL", dir)
+	}
+	var copied []zk.ACL
+	for _, e := range acl {
+		copied = append(copied, zk.ACL{Perms: e.Perms, Scheme: e.ID.Scheme, ID: e.ID.ID})
+	}
+	return copied, nil
 }
 
 // recipesLogger prints the messages of the recipes, but not those of go-zookeeper.
