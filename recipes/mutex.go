@@ -33,8 +33,8 @@ type LockOptions struct {
 //
 // When the session expires, the lease is lost, and its context ends with [ErrLost]. The caller must
 // stop the work that the lock protects, and can then lock again. A loss of the connection that is
-// shorter than a third of the session timeout does not end the lease, nor does a change to another
-// server. Waiting clients also keep their places.
+// shorter than a third of the session timeout, minus one second, does not end the lease, nor does a
+// change to another server. Waiting clients also keep their places.
 type Mutex struct {
 	waitQueue waitQueue
 	o         LockOptions
