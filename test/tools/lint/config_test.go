@@ -20,7 +20,7 @@ var readIndirectly = []string{
 
 	// TLS.Options passes these on.
 	"TLS.CRL", "TLS.CipherSuites", "TLS.KeyStore", "TLS.OCSP", "TLS.Protocols",
-	"TLS.CRLFile", "TLS.ServerTrustStore", "TLS.TrustStore",
+	"TLS.CRLFile", "TLS.ServerTrustStore",
 }
 
 // TestConfigIsHonoured checks that every key that package conf accepts has an effect: another
