@@ -329,6 +329,27 @@ func TestFollowDeletesOnlyImpliedZnodesThatItHasCreated(t *testing.T) {
 	}
 }
 
+// A key's deletion can be copied before the events of the keys below it have been handled.
+func TestFollowDeletesAnEmptiedZnodeWithItsLastChild(t *testing.T) {
+	t.Parallel()
+	src, write := startKeys(t, "/s/stays /s/key=value")
+	c, dst := startServer(t)
+	createNodes(t, c, "/d", "/d/key", "/d/key/a")
+	stop, done := follow(t, open(t, treecopy.Options{}, "etcd://"+src+"/s", dst+"/d"))
+	await := func(node string) {
+		wait.Until(t, node, func() bool { return slices.Contains(tree(t, c, "/d"), node) })
+	}
+	await("/d/key=value")
+	write("-/s/key")
+	await("/d/key=")
+	write("/s/key/a=value")
+	await("/d/key/a=value")
+	write("-/s/key/a")
+	stop()
+	require.NoError(t, <-done)
+	assert.Equal(t, []string{"/d/stays="}, tree(t, c, "/d"))
+}
+
 func TestRestartedFollowRemovesTheValueOfADeletedKey(t *testing.T) {
 	t.Parallel()
 	src, write := startKeys(t, "/s/stays /s/svc /s/svc/nodes/a")

@@ -23,7 +23,7 @@ var retryInterval = 10 * time.Second
 // Options.Delete concerns only nodes that the source never had.
 func (m *Mirror) Follow(ctx context.Context, rescan time.Duration) error {
 	m.known, m.retry = map[string]bool{}, map[string]struct{}{}
-	m.acls.versions = map[string]int32{}
+	m.acls.versions, m.emptied = map[string]int32{}, map[string]bool{}
 	if err := m.checkOverlap(ctx); err != nil {
 		return contextCause(ctx, err)
 	}
@@ -207,6 +207,7 @@ func (m *Mirror) remove(ctx context.Context, removals []change) error {
 		if _, isKept := m.kept[r.path]; isKept {
 			delete(m.kept, r.path)
 			m.count.kept.Add(-1)
+			m.emptied[r.path] = true
 			cleared = append(cleared, change{kind: setData, path: r.path, data: []byte{}})
 		}
 	}
@@ -231,6 +232,8 @@ func (m *Mirror) withSkippedParents(paths []string) []string {
 // planDeletion returns the removal of a node that no longer exists at the source.
 func (m *Mirror) planDeletion(ctx context.Context, v *visit) ([]change, error) {
 	hadKey, copied := m.known[v.path]
+	copied = copied || m.emptied[v.path]
+	delete(m.emptied, v.path)
 	// A path that the source only implied was copied as no key, or as a znode without data.
 	if m.o.Destination.Etcd || (v.dst != nil && len(v.dst.data) > 0) {
 		copied = hadKey

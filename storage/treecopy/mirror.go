@@ -46,6 +46,8 @@ type Mirror struct {
 	known map[string]bool
 	seen  map[string]struct{} // the paths of known that the current pass has found
 	acls  aclCheck
+	// emptied has the znodes of deleted keys that stayed for their children, and go with the last.
+	emptied map[string]bool
 
 	// mu guards retry, kept and calls of Options.Warn. A pass writes one batch while it reads the
 	// next.
