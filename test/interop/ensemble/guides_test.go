@@ -141,7 +141,8 @@ func followClickHouse(all []*machine) {
 
 func followConsole(all []*machine) {
 	startProduction(all)
-	all[0].run("(echo create /seq; printf 'create -s /seq/item- %s\n' {1..1000}) | zebu cli &>out")
+	const create = "create -s /seq/item- %s world:anyone:cdrwa\n" // saves reading the parent's ACL
+	all[0].run("(echo create /seq; printf '" + create + "' {1..1000}) | zebu cli &>out")
 	all[0].follow("console.md", "Traffic")
 }
 
