@@ -171,8 +171,8 @@ func (s *server) stop() {
 }
 
 // run starts the server, does the steps, and stops it. A step is "snapshot", "znode", "acl",
-// "child" or "session" for a transaction of ZooKeeper, "epoch" for one that begins an epoch, "signed"
-// for a put by a user, or one of etcdRequest.
+// "child" or "session" for a transaction of ZooKeeper, "epoch" for one that begins an epoch,
+// "signed" for a put by a user, or one of etcdRequest.
 func (s *server) run(steps ...string) {
 	s.Helper()
 	require.Empty(s, s.start())

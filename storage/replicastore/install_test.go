@@ -29,7 +29,7 @@ func (s *server) snapshotData() ([]byte, proto.Zxid) {
 	s.Helper()
 	require.NoError(s, s.recover())
 	defer s.stop()
-	s.do("a", "znode")
+	s.do("a", "session")
 	s.log("b")
 	view, rep := s.r.Keys.Storage.View(), s.r.Replica
 	defer view.Close()
@@ -63,8 +63,8 @@ func TestKillDuringInstall(t *testing.T) {
 	}{
 		"behind":            {steps: []string{"old"}},
 		"behind, a release": {steps: []string{"old"}, release: true},
-		"at the same zxid":  {steps: []string{"old", "znode", "znode", "znode"}},
-		"ahead":             {steps: []string{"old", "epoch", "snapshot", "znode"}},
+		"at the same zxid":  {steps: []string{"old", "session", "session", "session"}},
+		"ahead":             {steps: []string{"old", "epoch", "snapshot", "session"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
