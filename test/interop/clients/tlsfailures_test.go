@@ -80,7 +80,7 @@ func TestTLSRejectedClients(t *testing.T) {
 		{certstest.Expired(t, s.authority, "a"), "expired", "expired on"},
 		{early, "expired", "is valid only from"},
 		{certstest.Server(t, s.authority, "127.0.0.1"), "purpose", "is not for clients"},
-		{certstest.Member(t, s.authority, "127.0.0.99"), "name", "is for 127.0.0.99"},
+		{certstest.Member(t, s.authority, "127.0.0.99"), "name", "is for member, 127.0.0.99"},
 		{nil, "no_certificate", "presented no certificate"},
 		{nil, "plain_text", "that is port " + strings.TrimPrefix(s.Addr, "127.0.0.1:")},
 	} {
