@@ -8,12 +8,12 @@ import (
 )
 
 // A new host is often tried standalone first, and a health check then leaves a session in its log.
-// As a member, it would count as having data: two such hosts would need nobody's consent to serve an
-// empty tree. Later, a history of sessions cannot be told from one whose first write is not applied
-// yet. So this is decided once, before the member takes part.
+// As a member, it would count as having data: two such hosts would need nobody's consent to serve
+// an empty tree. Later, a history of sessions cannot be told from one whose first write is not
+// applied yet. So this is decided once, before the member takes part.
 
-// isTrial reports whether a member has recovered the intact history of a standalone server, in which
-// no client has written anything.
+// isTrial reports whether a member has recovered the intact history of a standalone server, in
+// which no client has written anything.
 func (r *recoverer) isTrial() (bool, error) {
 	rep := r.Replica
 	wasStandalone := r.Disk.CurrentEpoch == 0 && rep.Applied() > 0 // members write only in an epoch

@@ -116,8 +116,8 @@ func (c *Collector) collectServer(ctx context.Context, state *State, s *Server) 
 	}
 }
 
-// askRoster reads the roster of a zebu server, which needs no credentials, and returns the offset of
-// its clock, or nil.
+// askRoster reads the roster of a zebu server, which needs no credentials, and returns the offset
+// of its clock, or nil.
 func (c *Collector) askRoster(ctx context.Context, s *Server) *clockOffset {
 	if !s.isZebu() {
 		return nil
