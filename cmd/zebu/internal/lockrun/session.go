@@ -84,20 +84,23 @@ func chooseACL(ctx context.Context, session *client.Client, dir string) ([]zk.AC
 		case err != nil:
 			return nil, fmt.Errorf("read the ACL of %s: %w", dir, err)
 		}
-		return copyACL(dir, acl)
+		return copyACL(dir, acl, func() bool {
+			older, err := session.OlderVoters(ctx)
+			return err == nil && older == ""
+		})
 	}
 	return nil, nil
 }
 
-// copyACL returns the ACL of dir if that is protected, and otherwise nil. Apache ZooKeeper ignores
-// the marker, so it leaves the copying to the server only if the ACL is masked.
-func copyACL(dir string, acl []proto.ACL) ([]zk.ACL, error) {
+// copyACL returns the ACL of dir if that is protected, and otherwise nil. It leaves the copying to
+// the server only if the ACL is masked, and all voters obey the marker. Apache ZooKeeper does not.
+func copyACL(dir string, acl []proto.ACL, allInherit func() bool) ([]zk.ACL, error) {
 	switch {
-	case !proto.IsProtected(acl), client.IsMasked(acl) && proto.Inherits(acl):
+	case !proto.IsProtected(acl), client.IsMasked(acl) && proto.Inherits(acl) && allInherit():
 		return nil, nil
 	case client.IsMasked(acl):
 		return nil, fmt.Errorf("cannot copy the ACL of %s to the lock: use an identity with "+
-			"ADMIN permission there, or add 'inherit' to that ACL", dir)
+			"ADMIN permission there, or add 'inherit' to that ACL if all voters support it", dir)
 	}
 	var copied []zk.ACL
 	for _, e := range acl {
